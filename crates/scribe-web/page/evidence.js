@@ -49,7 +49,7 @@ export function claimText({ question, results, search }) {
  * @param {Proved} proved
  */
 export function headline({ results, search, erased = "0", lost = "0" }) {
-  if (search?.open.length) return ["open", `Valid: ${counted(results, "result")}, but there may be others`];
+  if (search?.open.length) return ["open", `Valid, but events may be missing: ${counted(results, "result")}`];
   if (erased !== "0") return ["open", `Valid: these results and no others, but values are ${lost === "0" ? "erased" : "lost"}`];
   if (results !== "0") return ["valid", "Valid: these results and no others"];
   return ["valid", search && search.replaced !== "0" ? "Valid: only replaced versions match" : "Valid: there is no result"];

@@ -7,6 +7,10 @@ const GZIP_STEP_BYTES = 32 * 1024;
 
 export class UnpackError extends Error {}
 
+/** Whether the bytes begin with the byte order mark of UTF-16. */
+const isWide = (/** @type {Uint8Array} */ bytes) => bytes[0] + bytes[1] === 0xff + 0xfe;
+const wideEncoding = (/** @type {Uint8Array} */ bytes) => (bytes[0] === 0xff ? "utf-16le" : "utf-16be");
+
 /**
  * The name of the file's packed form, if it has one.
  * @param {Blob} file
@@ -24,7 +28,7 @@ export async function packing(file) {
  * @returns {AsyncGenerator<[Uint8Array, number]>}
  */
 export async function* unpackedPieces(file, longest) {
-  const isGzip = await packing(file) === "gzip";
+  const isGzip = await packing(file) === "gzip", mark = new Uint8Array(await file.slice(0, 2).arrayBuffer());
   let place = 0;
   const stored = new ReadableStream({
     async pull(stream) {
@@ -35,12 +39,14 @@ export async function* unpackedPieces(file, longest) {
     },
   }, { highWaterMark: 0 });
   try {
-    const reader = (isGzip ? stored.pipeThrough(new DecompressionStream("gzip")) : stored).getReader();
+    const text = isWide(mark) ? stored.pipeThrough(new TextDecoderStream(wideEncoding(mark))).pipeThrough(new TextEncoderStream()) : stored;
+    const reader = (isGzip ? stored.pipeThrough(new DecompressionStream("gzip")) : text).getReader();
     for (let next = await reader.read(); !next.done; next = await reader.read()) {
       for (let from = 0; from < next.value.length; from += longest) yield [next.value.subarray(from, from + longest), place / file.size];
     }
   } catch (error) {
-    throw isGzip ? new UnpackError(String(error)) : error;
+    // A file that cannot be read is not thereby damaged.
+    throw isGzip && !(error instanceof DOMException) ? new UnpackError(String(error)) : error;
   }
 }
 
@@ -63,25 +69,12 @@ export async function unpackedStart(file, length) {
 }
 
 /**
- * Says what a file is, if `scribe verify` reads it and this page does not. Such a file is no sign of a change.
- * @param {Blob} file
- */
-export async function otherKind(file) {
-  const [first, second] = new Uint8Array(await file.slice(0, 2).arrayBuffer());
-  if (first + second === 0xff + 0xfe) return "is saved as UTF-16";
-  const [line] = (await unpackedStart(file, 65536)).trimStart().split("\n", 1);
-  if (line.startsWith("index,key,kind,event_time,")) return "is a CSV table";
-  const isErasures = /^\{.*"(erasure|leaf_base64)"\s*:/.test(line) && !line.includes('"scribe_evidence"');
-  return isErasures ? "is a file of `scribe forget`, or a list of erasures" : undefined;
-}
-
-/**
- * A key or policy without what Windows and mail add: UTF-16, a byte order mark and CRLF.
+ * A key, policy or receipt without what Windows and mail add: UTF-16, a byte order mark and CRLF.
  * @param {Uint8Array | null} bytes
  */
 export function plainText(bytes) {
   if (!bytes) return null;
-  const encoding = bytes[0] + bytes[1] !== 0xff + 0xfe ? "utf-8" : bytes[0] === 0xff ? "utf-16le" : "utf-16be";
+  const encoding = isWide(bytes) ? wideEncoding(bytes) : "utf-8";
   try {
     return new TextEncoder().encode(new TextDecoder(encoding, { fatal: true }).decode(bytes).replaceAll("\r\n", "\n"));
   } catch {

@@ -1,44 +1,27 @@
 // The page: takes what the user drops, asks the verifier (WebAssembly, from crates/scribe-web/src), shows what it said.
-// crates/scribe-web/build-page puts the console's coverage-view.js, evidence.js, signed.js, table.js and packed.js before it, in one module.
+// crates/scribe-web/build-page puts the console's coverage-view.js and the other scripts of this directory before it, in one module.
 //
 // It judges nothing itself. Everything from outside is shown as text, never as markup. There is no way out of it: the
 // Content-Security-Policy above allows no connection, and the verifier imports no function.
 (() => {
-  const RECEIPT = 0, TRUST = 1, KEY = 2, PIECE = 3, MAY_LACK = 4, ERASURES = 5, SEARCH = 6, COLUMNS = 7; // crates/scribe-web/src/check.rs, `Input`
-  const PIECE_BYTES = 1024 * 1024;
   const at = (id) => document.getElementById(id);
 
   // --- The verifier ---
 
-  let exports;
+  let compiled, verifier;
+  const newVerifier = async () => new Verifier(await WebAssembly.instantiate(compiled, {}));
   async function start() {
-    const text = at("verifier").textContent;
-    const bytes = Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
-    exports = (await WebAssembly.instantiate(bytes, {})).instance.exports;
-  }
-  function put(input, bytes) {
-    const place = exports.reserve(input, bytes.length) >>> 0;
-    if (place === 0) return false;
-    new Uint8Array(exports.memory.buffer, place, bytes.length).set(bytes);
-    return true;
-  }
-  function answer() {
-    const place = exports.answer() >>> 0;
-    const bytes = new Uint8Array(exports.memory.buffer, place, exports.answer_length());
-    return JSON.parse(new TextDecoder().decode(bytes));
+    compiled = await WebAssembly.compile(Uint8Array.from(atob(at("verifier").textContent), (character) => character.charCodeAt(0)));
+    verifier = await newVerifier();
   }
 
   const results = new ResultTable(at("results"), {
-    rows(first, search, columns) {
-      put(SEARCH, encode(search));
-      put(COLUMNS, encode(columns.join("\n")));
-      exports.table_rows(first);
-      return answer();
+    rows(first, search, columns, isWhole) {
+      verifier.put(SEARCH, encode(search));
+      verifier.put(COLUMNS, encode(columns.join("\n")));
+      return verifier.call("table_rows", first, Number(isWhole));
     },
-    event(position) {
-      exports.table_event(position);
-      return answer().parts;
-    },
+    event: (position) => verifier.call("table_event", position).parts,
   });
   results.forgetFile();
 
@@ -46,28 +29,31 @@
 
   const files = {}; // field name -> File; text areas hold the rest
   let isValueForFile = false; // whether the value came with the receipt or after it
-  const encode = (text) => new TextEncoder().encode(text);
+  let orders = []; // the files of erasure orders that were given with a signed result
   async function read(name) {
     if (files[name]) return new Uint8Array(await files[name].arrayBuffer());
     const text = at(name).value;
     return text === "" ? null : encode(text);
   }
-  // No other proof begins with a brace. An evidence file is never read at once.
-  async function evidenceFile() {
-    const file = files.receipt || new Blob([at("receipt").value.trim()]);
-    return (await unpackedStart(file, 1024)).trimStart().startsWith("{") ? file : null;
-  }
+  const pasted = (name) => at(name).value === "" ? null : new Blob([at(name).value]);
   // What the reader has accepted for one file does not count for the next.
   function forgetFile() {
     isValueForFile = false;
     results.forgetFile();
     for (const id of ["absent", "gaps"]) showOffers(at(id), []);
-    showErasures(at("erasures"), null);
-    delete document.querySelector("main").dataset.proves;
+    orders = [];
+    at("erasures-box").checked = false;
+    at("erasures").hidden = true;
+    hide();
+    showsKind("");
+  }
+  // A file that is given again replaces the earlier one of its name.
+  function addOrders(added) {
+    orders = [...new Map([...orders, ...added].map((file) => [file.name, file])).values()];
   }
   function take(name, file) {
     fill(name, file);
-    changed();
+    changed(Boolean(file));
   }
   function fill(name, file) {
     files[name] = file;
@@ -81,9 +67,7 @@
     field.querySelector(".name").textContent = file ? `${file.name}, ${bytesText(file.size)}` : "";
     field.querySelector("button").hidden = !file;
     field.querySelector("label.choose").textContent = file ? "Choose another file" : "Choose a file";
-    if (!file) {
-      field.querySelector("input").value = "";
-    } else if (name !== "value" && file.size < 300000) {
+    if (file && name !== "value" && file.size < 300000) {
       // Only to be looked at; what is verified are the file's bytes.
       Promise.all([file.text(), packing(file)]).then(([text, form]) => { if (files[name] === file && !form) area.value = text; }, () => {});
     }
@@ -93,6 +77,7 @@
   async function guess(file) {
     const head = await unpackedStart(file, 65536);
     if (head.trimStart().startsWith("c2sp.org/tlog-proof")) return "receipt";
+    if (/^\s*\{\s*"erasure"\s*:[^\n]*"order"\s*:/.test(head)) return "order";
     if (/^\s*\{[^]*("scribe_evidence"|"c2sp\.org\/tlog-proof@v1\\n)/.test(head)) return "receipt";
     if (/"scribe_evidence"|c2sp\.org\/tlog-proof@/.test(head) || await packing(file)) return "value";
     const key = /^\s*[^\s+]+\+[0-9a-f]{8}\+[A-Za-z0-9+/]{44}=*\s*$/;
@@ -108,20 +93,21 @@
   }
   async function unpackHint(file) {
     const form = file && await packing(file);
-    return form ? ` “${file.name}” is packed with ${form}. If it holds a receipt or evidence file, unpack it and give that.` : "";
+    return form ? ` “${file.name}” is compressed with ${form}. If it holds a receipt or evidence file, unpack it and give that.` : "";
   }
   const refuseValue = (refused, value, hint) => refuse(refused,
     `${refused.length > 1 ? `“${value.name}”` : "this"} does not begin like a receipt or evidence file, and no value is needed here.`,
     hint || "Drop one evidence file alone, exactly as it was made.");
-  const notUnpacked = (file, form) => verdict("unreadable", "Not checked: the file is packed",
-    `“${file.name}” is packed with ${form}. This page unpacks only an evidence file in one whole gzip stream.`,
-    "Unpack it, and give the file that is in it. If that fails, ask for it again.");
   let drops = 0;
   async function takeDrop(dropped, field) {
-    const drop = drops += 1;
+    const hasErasures = !at("erasures").hidden;
     if (field && field !== "key" && dropped.length === 1) return take(field, dropped[0]);
+    outdated();
+    const drop = drops += 1;
     const names = await Promise.all(dropped.map((file) => guess(file).catch(() => "value")));
-    const [receipts, values, trusts] = ["receipt", "value", "trust"].map((name) => dropped.filter((_, place) => names[place] === name));
+    const [receipts, values, trusts, added] = ["receipt", "value", "trust", "order"].map((name) => dropped.filter((_, place) => names[place] === name));
+    // Orders accompany a result: one that is dropped with them, or the one on screen if it has erased versions.
+    if (!receipts.length && !hasErasures) receipts.push(...added.splice(0));
     const hint = await unpackHint(values[0]).catch(() => "");
     if (drop !== drops) return;
     const trusted = files.trust || at("trust").value !== "";
@@ -129,40 +115,49 @@
     if (isTooMany || (values.length && !receipts.length && trusted && at("value").offsetParent === null)) {
       const run = outdated();
       if (isTooMany) {
-        refuse(dropped, "this page checks one receipt or evidence file at a time, with at most one value.",
+        refuse(dropped, "this page checks one receipt or evidence file at a time, with its erasure orders or at most one value.",
           "Drop them one by one. If a value looks like a receipt, drop it on the field “Value”.");
       } else {
         refuseValue(dropped, values[0], hint);
       }
-      return inTurn(run, () => {});
+      return inTurn(run, () => {}, true);
     }
     if (receipts.length) fill("receipt", receipts[0]);
     if (values.length) fill("value", values[0]);
-    if (trusts.length && dropped.length === 1 && !trusted) {
-      fill("trust", trusts[0]);
-    } else if (trusts.length) {
-      at("left-out").textContent = trusts.map((file) => `“${file.name}” names whom to trust and was not taken. `).join("")
-        + "If you have it from somewhere other than the receipt, drop it alone on the field “Whom you trust”.";
-      at("left-out").hidden = false;
-    }
-    changed();
+    addOrders(added);
+    const isTaken = trusts.length === 1 && dropped.length === 1 && !trusted;
+    if (isTaken) fill("trust", trusts[0]);
+    changed(true);
+    if (trusts.length && !isTaken) offerTrust(trusts);
+  }
+  function offerTrust(offered) {
+    const buttons = offered.map((file) => element("button", `Trust “${file.name}”`, { type: "button", onclick: () => take("trust", file) }));
+    at("left-out").replaceChildren(element("p", `${offered.map((file) => `“${file.name}” names whom to trust and was not taken. `).join("")}`
+      + "A forger could send a matching key with a file, so use it only if you obtained it separately."), ...buttons);
+    at("left-out").hidden = false;
   }
 
   // --- Showing ---
 
   const bytesText = (count) => `${count.toLocaleString("en")} ${count === 1 ? "byte" : "bytes"}`;
+  const quoted = (text) => text.replace(/`([^`]*)`/g, "“$1”");
   const secondsText = (seconds) => timeText(`${seconds}000`).replace(".000", "");
   function element(tag, text, properties) {
     const made = Object.assign(document.createElement(tag), properties);
     if (text !== undefined) made.textContent = text;
     return made;
   }
+  const TITLE = document.title;
   function verdict(kind, title, text, hint) {
     at("verdict-title").textContent = title;
     at("verdict-text").textContent = text;
     at("verdict-hint").textContent = hint || "";
     at("verdict-hint").hidden = !hint;
     at("verdict").dataset.verdict = kind;
+    at("verdict-file").textContent = files.receipt?.name ?? "";
+    // A browser prints the title on each sheet, and proposes it as the name of a PDF file.
+    document.title = files.receipt ? `${files.receipt.name} – ${TITLE}` : TITLE;
+    document.documentElement.style.setProperty("--file", `"${CSS.escape(files.receipt?.name ?? "")}"`);
     if (!["checking", "open", "valid"].includes(kind)) at("absent").hidden = at("gaps").hidden = at("erasures").hidden = true;
     document.querySelector("main").toggleAttribute("data-waiting", kind === "waiting" && at("trusted").hidden);
   }
@@ -172,8 +167,12 @@
       [element("dt", name), element("dd", text, { className: code ? "code" : "" })]));
     at(id).hidden = rows.length === 0;
   }
+  function showsKind(proves) {
+    document.querySelector("main").dataset.proves = proves;
+    document.querySelector("main").toggleAttribute("data-brief", ["query", "order", "erasures"].includes(proves));
+  }
   function hide() {
-    for (const id of ["coverage", "names", "remarks", "warnings", "evidence", "steps", "answer", "entry", "ledger", "trusted", "results"]) at(id).hidden = true;
+    for (const id of ["given", "erased", "coverage", "names", "remarks", "warnings", "evidence", "steps", "answer", "entry", "ledger", "trusted", "results"]) at(id).hidden = true;
     at("results").querySelector("tbody").replaceChildren();
   }
 
@@ -223,6 +222,7 @@
       ["Index", grouped(entry.index)],
       ["Kind", { put: "put: the key was given a value", delete: "delete: the key was deleted here" }[entry.kind]
         || `${entry.kind}: the ledger’s own`],
+      ["Says", entry.says && quoted(entry.says)],
       ["Time", `${timeText(entry.timestamp_ms)}, by the ledger’s clock`],
       ["Author", entry.author, true],
       ["Previous", previous],
@@ -292,71 +292,87 @@
 
   // --- Checking ---
 
-  const HINTS = {
-    receipt: "This is not a receipt, or it was changed or damaged in transit.",
-    inclusion: "The receipt was changed: this entry, this index and this proof do not belong to this checkpoint.",
-    origin: "Is the key or policy you gave the one of the ledger that made this receipt?",
-    signature: "Is the key or policy the one of this ledger, and of that time? After a key rotation, older files need the policy of their date. If it is the right one, the checkpoint was not signed by those you trust.",
-    later: "Everything held, but the entry is of a later format. A newer version of this page may read it.",
-    key: "The receipt is valid, but for the entry shown below and not for the key you gave.",
-    question: "It may be a true answer, but to another question than the one about the key you gave.",
-    state: "The checkpoint does not end with a state, so there may be a newer one.",
-    complete: "Something was left out or changed: do not trust this file.",
-    version: "The answer shows another entry than the latest version.",
-    value: "The entry is in the ledger, but with another value, or the receipt’s salt or metadata were changed.",
-  };
-  const notCosigned = (quorum) => verdict("unreadable", "Not verified: a cosignature is missing", sentence(quorum),
-    "If nodes have changed, use the policy of the file’s date. A witness or a node may have been away, too. But a witness also refuses to cosign a changed "
-    + "history. Ask for the file again; if the cosignature stays missing, ask that witness why.");
   let runs = 0;
   let last = Promise.resolve();
   // What was said is about other inputs from now on: checks in progress end without a word.
   function outdated() {
     runs += 1;
-    at("results").hidden = true;
+    at("results").hidden = at("left-out").hidden = true;
     verdict("checking", "Checking", "One moment.");
     document.body.dataset.settled = "";
     return runs;
   }
-  function changed() {
-    const run = outdated();
-    inTurn(run, check);
+  // `reveals` if the reader has given a file, and now looks for the verdict. Typing must not move the page.
+  function changed(reveals) {
+    inTurn(outdated(), check, reveals);
   }
   // The verifier reads one file at a time.
-  function inTurn(run, work) {
+  function inTurn(run, work, reveals) {
     last = last.then(() => (run === runs ? work(run) : undefined)).catch((error) => {
       if (run !== runs) return;
+      if (error instanceof UnpackError) {
+        return verdict("unreadable", "Not checked: the file is cut off or damaged", "The compressed file cannot be read to its end. Ask for it again.",
+          "If it consists of several gzip files, unpack it and give the result.");
+      }
       hide();
-      if (error instanceof UnpackError) return notUnpacked(files.receipt, "gzip");
+      if (isChangedOnDisk(error)) return verdict("unreadable", "Not checked: a file has changed", CHOOSE_AGAIN);
       verdict("unreadable", "The check could not be made", String((error && error.message) || error),
         "Nothing is proved. If it happens again, use `scribe verify`.");
-    }).then(() => { if (run === runs) document.body.dataset.settled = "yes"; });
+    }).then(() => {
+      if (run !== runs) return;
+      document.body.dataset.settled = "yes";
+      if (reveals && !at("left-out").hidden) at("left-out").scrollIntoView({ block: "nearest" });
+      else if (reveals && at("verdict").dataset.verdict !== "waiting") at("verdict").scrollIntoView({ block: "nearest" });
+    });
+  }
+  const CHOOSE_AGAIN = "A file was changed, moved or deleted after you chose it. Choose it again.";
+  // Called between the pieces of a file. It ends outdated work, and reports in steps, because a screen reader says each one.
+  function checking(run, what) {
+    let told = 0;
+    return (share) => {
+      if (run !== runs) throw new OutdatedError();
+      const percent = 5 * Math.floor(share * 20);
+      if (percent <= told || percent === 100) return;
+      told = percent;
+      verdict("checking", "Checking", `${what}: ${percent} %.`);
+    };
+  }
+  // What a filed printout needs to identify each input.
+  async function describeGiven(run, valueFile) {
+    const given = [["File", files.receipt ?? pasted("receipt")], ["Key or policy", files.trust ?? pasted("trust")], ["Value", valueFile],
+      ...orders.map((file) => ["Erasure order", file])];
+    const rows = [];
+    for (const [role, file] of given.filter(([, file]) => file)) {
+      rows.push([role, `${file.name ?? "pasted text"}, ${bytesText(file.size)}`], ["SHA-256", await verifier.digest(file, checking(run, "Reading")), true]);
+    }
+    return [...rows, ["Entry key", at("key").value, true], ["Checked", `${secondsText(Math.floor(Date.now() / 1000))}, by this computer’s clock`]];
   }
   async function check(run) {
-    const evidence = await evidenceFile();
-    const packed = !evidence && files.receipt && await packing(files.receipt);
-    const kind = await otherKind(files.receipt || new Blob([at("receipt").value]));
-    const valueHint = await unpackHint(files.value);
-    const [receipt, trustText] = [evidence || packed || await read("receipt"), plainText(await read("trust"))];
+    const file = files.receipt || new Blob([at("receipt").value.trim()]), head = (await unpackedStart(file, 1024)).trimStart();
+    // No other proof begins with a brace. An evidence file is never read at once.
+    const form = await packing(file), evidence = head.startsWith("{") || form === "gzip" && head === "" ? file : null;
+    const valueFile = files.value || pasted("value"), valueHint = await unpackHint(files.value);
+    const given = await describeGiven(run, valueFile);
+    const [receipt, trustText] = [evidence || form || plainText(await read("receipt")), plainText(await read("trust"))];
     if (run !== runs) return; // something else is being checked by now
     document.querySelector("main").toggleAttribute("data-evidence", Boolean(evidence));
     const keyText = at("key").value;
-    const valueFile = files.value || (at("value").value === "" ? null : new Blob([encode(at("value").value)]));
     // The field is in sight as long as it holds something.
     at("value").closest(".field").toggleAttribute("data-filled", Boolean(valueFile));
     hide();
-    if (kind === "is a CSV table") {
+    if (receipt && trustText) list("given", given);
+    if (head.startsWith("index,key,kind,event_time,")) {
       return verdict("unreadable", "Not checked", "This is a CSV table, which has no proofs.", "Ask for the signed result: a file that ends in .evidence.");
     }
-    if (kind) return verdict("unreadable", "Not checked", `This ${kind}, which this page does not read.`, "Check it with `scribe verify`.");
-    if (packed) return notUnpacked(files.receipt, packed);
+    if (form && !evidence) {
+      return verdict("unreadable", "Not checked: the file is compressed", `It is compressed with ${form}. Unpack it, and give the file that is in it.`);
+    }
     let trust = null;
     if (trustText) {
-      if (!put(TRUST, trustText)) {
+      if (!verifier.put(TRUST, trustText)) {
         return verdict("unreadable", "Cannot read whom you trust", "That is longer than any key or policy.");
       }
-      exports.read_trust();
-      trust = answer();
+      trust = verifier.call("read_trust");
       if (!trust.ok) {
         return verdict("unreadable", "Cannot read whom you trust", sentence(`Whom you trust: ${trust.error}`),
           "A key looks like name+1a2b3c4d+base64; a policy has lines that begin with log, witness, group and quorum.");
@@ -368,19 +384,22 @@
       const nothing = !receipt && !trust && !valueFile;
       return verdict("waiting", nothing ? "Nothing to check yet" : "Something is missing", `Give ${missing}.`, receipt ? "" : valueHint);
     }
-    if (!evidence && !put(RECEIPT, receipt)) {
+    if (!evidence && !verifier.put(RECEIPT, receipt)) {
       showSteps("receipt", []);
-      return verdict("mismatch", "Does not match", `A receipt has at most ${bytesText(exports.longest(RECEIPT) - 1)}, `
-        + `this has ${bytesText(receipt.length)}.`, HINTS.receipt);
+      const error = `a receipt has at most ${bytesText(verifier.functions.longest(RECEIPT) - 1)}, this has ${bytesText(receipt.length)}`;
+      return verdict(...refusalVerdict({ step: "receipt", error }, trust));
     }
     const skipped = [...(keyText === "" ? ["key"] : []), ...(valueFile ? [] : ["value"])];
     const key = encode(keyText);
-    if (keyText !== "" && !put(KEY, key)) {
+    if (keyText !== "" && !verifier.put(KEY, key)) {
       return verdict("unreadable", "Cannot read the entry key", "That is longer than any key.");
     }
-    if (evidence) return checkEvidence(evidence, trust, keyText !== "", valueFile, valueHint, run);
-    exports.verify(keyText === "" ? 0 : 1);
-    const found = answer();
+    if (evidence) {
+      listed = { file: evidence, trustText };
+      return checkEvidence(evidence, trust, keyText !== "", valueFile, valueHint, run);
+    }
+    if (orders.length) return refuseOrders();
+    const found = verifier.call("verify", Number(keyText !== ""));
     showTrusted(trust, found);
     if (found.entry) showEntry(found.entry, null);
     if (found.checkpoint) showLedger(found.checkpoint);
@@ -389,16 +408,15 @@
     if (found.answer && keyText === "") skipped.push("question");
     if (!found.ok) {
       showSteps(found.step, skipped, steps);
-      if (found.unmet) return notCosigned(found.unmet);
-      return verdict("mismatch", "Does not match", sentence(found.error), HINTS[found.step]);
+      return verdict(...refusalVerdict(found, trust));
     }
     let metadata = null;
     if (valueFile) {
       metadata = await checkValue(valueFile, run);
-      if (!metadata) return; // something else is being checked by now
       if (!metadata.ok) {
         showSteps("value", skipped, steps);
-        return verdict("mismatch", "Does not match", sentence(metadata.error), HINTS.value + valueHint);
+        const [kind, title, text, detail] = refusalVerdict(metadata, trust);
+        return verdict(kind, title, text + valueHint, detail);
       }
       showEntry(found.entry, metadata);
     }
@@ -434,95 +452,88 @@
     if (hasValue) return verdict("valid", "Valid: the latest version, with this value", what, hint);
     verdict("exists", "Valid: the latest version", `${what} No value was checked.`, hint);
   }
-  // Returns the verifier's last answer; nothing if something else is being checked by now. `table` gets the parts of the CSV file.
-  async function readEvidence({ file, hasKey }, run, tell, table) {
-    put(MAY_LACK, encode(["absent", "gaps"].flatMap((id) => acceptedOffers(at(id))).join("\n")));
-    put(ERASURES, encode(at("erasures").querySelector(":checked")?.value ?? ""));
-    put(COLUMNS, encode(results.columns.join("\n")));
-    exports.evidence_begin(Boolean(table));
-    let found = answer(), told = 0;
-    if (!found.ok) return found;
-    for await (const [piece, share] of unpackedPieces(file, PIECE_BYTES)) {
-      if (run !== runs) return;
-      if (!put(PIECE, piece)) throw new Error("a piece of the file is too long");
-      exports.evidence_piece();
-      found = answer();
-      if (!found.ok) break;
-      if (found.csv) table.push(new Blob([found.csv]));
-      // In steps, because a screen reader says each one.
-      const percent = 5 * Math.floor(share * 20);
-      if (percent > told && percent < 100) {
-        told = percent;
-        tell(percent, found.results);
-      }
-    }
-    if (run !== runs) return;
-    if (found.ok) {
-      exports.evidence_end(hasKey ? 1 : 0);
-      found = answer();
-      if (found.csv) table.push(found.csv);
-    }
-    return found;
-  }
   // The file's sender must not choose the name of a saved value, which may be a program.
   const ENDINGS = new Map([["application/pdf", "pdf"], ["application/json", "json"], ["text/plain", "txt"], ["image/png", "png"],
     ["image/jpeg", "jpg"]]);
   let listed = null; // what the table of results is about
-  // The table may lack rows of a large file, so the page verifies the file again.
-  async function save(run) {
-    const table = [], say = (text) => { at("save").textContent = text; };
-    const found = await readEvidence(listed, run, (percent) => say(`Saving: ${percent} %`), table).finally(() => say("Save as CSV"));
-    if (!found) return;
-    if (!found.ok) throw new Error(sentence(found.error));
-    if (found.proves === "entry") {
-      const bytes = new Uint8Array(found.value_hex.length / 2).map((_, place) => parseInt(found.value_hex.slice(2 * place, 2 * place + 2), 16));
-      const ending = ENDINGS.get(found.metadata.content_type.split(";")[0]) ?? "value";
-      return download([bytes], "application/octet-stream", `${found.entry.index}.${ending}`);
+  // The table may lack rows of a large file, so the page verifies the file again. A second verifier does that, so that the reader can
+  // search meanwhile, and no outcome of saving changes the verdict.
+  async function save(button) {
+    const shown = files.receipt, { file, trustText } = listed, columns = results.columns.join("\n"), label = button.textContent;
+    const table = [new Blob(["\ufeff"])]; // Excel needs the byte order mark to read UTF-8
+    const saving = (share) => {
+      if (files.receipt !== shown) throw new OutdatedError();
+      button.textContent = `Saving: ${Math.floor(share * 100)} %`;
+    };
+    at("results-saved").textContent = "";
+    button.ariaDisabled = "true";
+    try {
+      const reader = await newVerifier();
+      reader.put(TRUST, trustText);
+      reader.call("read_trust");
+      reader.put(COLUMNS, encode(columns));
+      const found = await reader.readEvidence(file, false, saving, table);
+      await reader.digest(file, () => saving(1));
+      if (!found.ok) throw new Error(sentence(found.error));
+      if (found.proves === "entry") {
+        const bytes = new Uint8Array(found.value_hex.length / 2).map((_, place) => parseInt(found.value_hex.slice(2 * place, 2 * place + 2), 16));
+        const ending = ENDINGS.get(found.metadata.content_type.split(";")[0]) ?? "value";
+        return download([bytes], "application/octet-stream", `${found.entry.index}.${ending}`);
+      }
+      const stem = file.name?.replace(/(\.evidence)?(\.gz)?$/, "") || "results";
+      download(table, "text/csv", `${stem}${found.signed?.lists_undecided ? "-undecided" : ""}.csv`);
+      if (found.csv_note) at("results-saved").textContent = `In the saved file: ${found.csv_note}`;
+    } catch (error) {
+      if (files.receipt === shown) at("results-saved").textContent = `Not saved. ${isChangedOnDisk(error) ? CHOOSE_AGAIN : error.message}`;
+    } finally {
+      button.textContent = label;
+      button.ariaDisabled = null;
     }
-    download(table, "text/csv", found.signed?.lists_undecided ? "undecided.csv" : "results.csv");
-    if (found.csv_note) at("results-count").append(` In the saved file: ${found.csv_note}`);
   }
   function download(parts, type, name) {
     const href = URL.createObjectURL(new Blob(parts, { type }));
     element("a", undefined, { href, download: name }).click();
     setTimeout(() => URL.revokeObjectURL(href), 60000);
   }
-  async function checkEvidence(file, trust, hasKey, valueFile, valueHint, run) {
-    listed = { file, hasKey };
-    const found = await readEvidence(listed, run, (percent, count) =>
-      verdict("checking", "Checking", `${percent} % of the file is read: ${grouped(count)} results so far.`));
-    if (!found) return;
-    if (!found.ok) {
-      if (found.unmet) return notCosigned(found.unmet);
-      if (found.too_few_signers) {
-        return verdict("unreadable", "Not verified: too few nodes have signed", sentence(found.error),
-          "This alone shows no change: a node may have been away, so ask for the file again. If nodes have joined or left, use the "
-          + "policy of the file’s time.");
-      }
-      if (found.other_ledger_key) {
-        return verdict("unreadable", "Not verified: the policy has another ledger key", sentence(found.error),
-          "The file may be from before or after a change of the ledger’s key, or a stranger’s. Only the policy of the file’s date can tell.");
-      }
-      if (found.later) return verdict("unreadable", "Needs a newer version of this page", sentence(found.error), "Nothing is proved.");
-      const hint = found.step === "key" ? HINTS.question : ["origin", "signature"].includes(found.step) ? HINTS[found.step]
-        : "The file was cut off, damaged or changed, perhaps only by an editor that saved it: do not trust it, and ask for it again.";
-      return verdict("mismatch", "Does not match", sentence(found.error), hint);
+  const refuseOrders = () => refuse([files.receipt, ...orders].filter(Boolean), "the files of erasure orders accompany only a signed result.", "Drop them one by one.");
+  // The verifier remembers the valid ones, and compares the next signed result with them.
+  async function checkOrders(trust, run) {
+    const checked = [];
+    for (const file of [...orders]) {
+      const found = await verifier.readEvidence(file, false, checking(run, "Verifying an order")).catch((error) => {
+        if (error instanceof UnpackError) return { step: "evidence", error: error.message };
+        throw error;
+      });
+      const problem = found.ok ? "Not the file of an order" : refusalVerdict(found, trust, true)[1];
+      checked.push({ name: file.name, order: found.order, problem: `${problem}. It accounts for nothing` });
     }
+    return checked;
+  }
+  async function checkEvidence(file, trust, hasKey, valueFile, valueHint, run) {
+    verifier.put(MAY_LACK, encode(["absent", "gaps"].flatMap((id) => acceptedOffers(at(id))).join("\n")));
+    verifier.put(ERASURES, encode(at("erasures-box").checked ? at("erasures-box").value : ""));
+    const checkedOrders = await checkOrders(trust, run);
+    const found = await verifier.readEvidence(file, hasKey, checking(run, "Verifying the file"));
+    if (run !== runs) return;
+    if (!found.ok) return verdict(...refusalVerdict(found, trust, true));
+    if (orders.length && found.proves !== "query") return refuseOrders();
     if (valueFile && found.proves !== "entry") {
       if (isValueForFile) return refuseValue([files.receipt, valueFile].filter(Boolean), valueFile, valueHint);
       fill("value", null); // left over from an earlier file
+      return check(run);
     }
     showLedger(found.checkpoint);
     showTrusted(trust, found);
-    document.querySelector("main").dataset.proves = found.proves ?? "";
-    if (found.proves === "query") return showSigned(found);
+    showsKind(found.proves ?? "");
+    if (found.proves === "query") return showSigned(found, checkedOrders);
+    if (["order", "erasures"].includes(found.proves)) return showErased(found, hasKey);
     if (found.proves === "entry") return showOneValue(found, hasKey, valueFile, valueHint, run);
     const cosigners = found.cosigned.map(({ name }) => name);
     showWarnings(warnings(found, cosigners));
     list("evidence", facts(found, cosigners));
     const { search, question, fields } = found;
     results.show({ total: found.results, about: question.about, listsUndecided: false,
-      timeName: search?.time_field ?? "Appended", columns: [], fields });
+      timeName: search?.time_field ?? "Appended", columns: [], fields, isOpen: Boolean(search?.open.length) });
     verdict(...headline(found), claimText(found),
       `As of the first ${grouped(found.at)} entries. Is this the question you mean? A true answer to another one would be valid, too.`);
   }
@@ -530,23 +541,37 @@
     at("warnings").querySelector("ul").replaceChildren(...texts.map((text) => element("li", text)));
     at("warnings").hidden = !texts.length;
   }
-  function showSigned({ signed, fields, listed: total }) {
+  const spans = (texts) => texts.map((text) =>
+    element("span", text.replace(/^- /, ""), { className: text.startsWith("- ") ? "description" : "sentence" }));
+  function showErased({ order, entries }, hasKey) {
+    if (hasKey) return verdict("unreadable", "Not checked", "A file of erasures is not about one key. Clear the field “Entry key”.");
+    at("erased").querySelector("h2").textContent = order ? "Values proved erased, by key" : "The entries";
+    list("erased", order ? order.by_key.map(({ key, values }) => [key, counted(values, "value")])
+      : entries.map(({ index, author, timestamp_ms: ms, says }) => [`Entry ${grouped(index)}`, `${shortTime(ms)}, by ${author || "the ledger"}: ${quoted(says ?? "")}`]));
+    if (!order) {
+      return verdict("exists", `Valid: ${counted(String(entries.length), "receipt")} about erasures`, "Each of these entries is in the ledger.",
+        "A list does not prove that there are no others, or that the erasures are done.");
+    }
+    verdict(...orderHeadline(order), "");
+    at("verdict-text").replaceChildren(...spans(order.sentences.map((text) => sentence(quoted(text).replace(/\.$/, "")))));
+  }
+  function showSigned({ signed, fields, listed: total }, checkedOrders) {
     showBasis(at("coverage"), at("names"), signed);
     showOffers(at("absent"), signed.absent.map(fieldOffer));
     showOffers(at("gaps"), signed.gaps.map(gapOffer));
-    showErasures(at("erasures"), signed.acceptable_erasures);
+    showErasures(at("erasures"), signed, checkedOrders);
     showWarnings(signedWarnings(signed));
     list("evidence", signedFacts(signed));
     results.show({ total, about: signed.prefix, timeName: signed.is_described ? "Time" : signed.time_field ?? "Appended",
-      listsUndecided: signed.lists_undecided, columns: signed.columns, fields });
+      listsUndecided: signed.lists_undecided, columns: signed.columns, fields, isOpen: signed.open.length > 0 && !signed.lists_undecided });
     verdict(...signedHeadline(signed), "", `${signed.is_described ? "Whoever made this file chose its question and its descriptions. " : ""}`
       + "Is this the question you mean? A true answer to another one would be valid, too.");
-    const spans = (texts) => texts.map((text) =>
-      element("span", text.replace(/^- /, ""), { className: text.startsWith("- ") ? "description" : "sentence" }));
-    // The logs stand between the two parts of the verdict.
-    const isSplit = signed.coverage.logs.length > 0;
-    at("verdict-text").replaceChildren(...spans(isSplit ? signed.head : [...signed.head, ...signed.tail]));
-    at("remarks").querySelector("div").replaceChildren(...spans(isSplit ? withDescriptionsLast(signed.tail) : []));
+    // The logs stand between the two parts of the verdict. An inconclusive one first gives its reasons in plain words.
+    const isOpen = signed.open.length > 0, isSplit = isOpen || signed.coverage.logs.length > 0;
+    const head = isOpen ? [signed.head[0], ...openInWords(signed)] : isSplit ? signed.head : [...signed.head, ...signed.tail];
+    const rejected = checkedOrders.filter(({ order }) => !order).map(({ name }) => `“${name}” was not accepted as an erasure order; see below.`);
+    at("verdict-text").replaceChildren(...spans([...head, ...rejected]));
+    at("remarks").querySelector("div").replaceChildren(...spans(isSplit ? withDescriptionsLast([...isOpen ? signed.head.slice(1) : [], ...signed.tail]) : []));
     at("remarks").hidden = !isSplit;
   }
   async function showOneValue({ entry, metadata }, hasKey, valueFile, valueHint, run) {
@@ -554,7 +579,8 @@
     if (run !== runs) return;
     showEntry(entry, metadata);
     if (compared && !compared.ok) {
-      return verdict("mismatch", "Does not match", sentence(compared.error), `The file is valid, but does not have the value you gave.${valueHint}`);
+      return verdict("mismatch", "Does not match the value you gave", `The file is valid, but does not have the value you gave.${valueHint}`,
+        `Technical detail: ${sentence(compared.error)}`);
     }
     const isPut = entry.kind === "put";
     results.show({ total: isPut ? "1" : "0", about: entry.key, timeName: "Appended", listsUndecided: false, columns: [], fields: [] });
@@ -564,43 +590,45 @@
       (isPut ? "You can save the value below. " : "") + (hasKey ? "" : "Is this the entry you mean? The file of another one would be valid, too."));
   }
   async function checkValue(file, run) {
-    exports.value_begin(file.size);
-    const begun = answer();
+    const begun = verifier.call("value_begin", file.size), onPiece = checking(run, "Verifying the value");
     if (!begun.ok) return begun;
-    for (let place = 0; place < file.size; place += PIECE_BYTES) {
-      const piece = new Uint8Array(await file.slice(place, place + PIECE_BYTES).arrayBuffer());
-      if (run !== runs) return null;
-      if (!put(PIECE, piece)) throw new Error("a piece of the value is too long");
-      exports.value_piece();
-      if (file.size > 64 * PIECE_BYTES && place % (16 * PIECE_BYTES) === 0) {
-        verdict("checking", "Checking", `The value is read: ${Math.floor(place / file.size * 100)} %.`);
-      }
-    }
-    exports.value_end();
-    return answer();
+    await verifier.feed(file, "value_piece", onPiece);
+    onPiece(1);
+    return verifier.call("value_end");
   }
-  const sentence = (text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 
   // --- Wiring ---
 
+  // A browser reports no change if the same name is chosen again, although the file may differ. So no input keeps its choice.
+  const onChoice = (input, act) => input.addEventListener("change", () => {
+    const chosen = [...input.files];
+    input.value = "";
+    if (chosen.length) act(chosen);
+  });
+  at("receipt").addEventListener("input", forgetFile);
   for (const field of document.querySelectorAll(".field")) {
     const name = field.dataset.field;
-    at(name).addEventListener("input", changed);
+    at(name).addEventListener("input", ({ inputType }) => changed(inputType === "insertFromPaste"));
     if (name === "key") continue;
     const row = element("div", undefined, { className: "file" });
     const input = element("input", undefined, { type: "file", id: `${name}-file` });
     const label = element("label", "Choose a file", { className: "choose", htmlFor: input.id });
     label.append(element("span", ` for ${name}`, { className: "out-of-sight" }));
     const remove = element("button", "Remove", { type: "button", hidden: true });
-    input.addEventListener("change", () => { if (input.files[0]) take(name, input.files[0]); });
+    onChoice(input, ([file]) => take(name, file));
     remove.addEventListener("click", () => { take(name, null); at(name).focus(); });
     row.append(element("span", "", { className: "name" }), input, label, remove);
     field.append(row);
   }
-  for (const id of ["absent", "gaps", "erasures"]) at(id).addEventListener("input", changed);
-  at("receipt").addEventListener("input", forgetFile);
-  for (const id of ["save", "save-value"]) at(id).addEventListener("click", () => inTurn(runs, save));
-  at("print").addEventListener("click", () => print());
+  for (const id of ["absent", "gaps", "erasures-box"]) at(id).addEventListener("input", () => changed(false));
+  onChoice(at("orders-file"), (chosen) => { addOrders(chosen); changed(true); });
+  at("erasures-remove").addEventListener("click", () => { orders = []; changed(false); at("orders-file").focus(); });
+  // A small file is saved before the second click of a double click.
+  for (const button of [at("save"), at("save-value")]) button.addEventListener("click", ({ detail }) => { if (detail < 2 && !button.ariaDisabled) save(button); });
+  for (const button of document.querySelectorAll(".print")) button.addEventListener("click", () => print());
+  // The first sheet names the files and the question.
+  addEventListener("beforeprint", () => at("verdict").after(at("given"), at("evidence")));
+  addEventListener("afterprint", () => { at("details").prepend(at("evidence")); at("ledger").before(at("given")); });
   at("inputs").addEventListener("submit", (event) => event.preventDefault());
   let inside = 0; // dragenter and dragleave come for every element on the way
   const draggingFiles = (event) => event.dataTransfer && [...event.dataTransfer.types].includes("Files");
@@ -612,11 +640,9 @@
     if (!draggingFiles(event)) return;
     event.preventDefault();
     dropping(0);
-    outdated();
-    at("left-out").hidden = true;
     const field = event.target.closest && event.target.closest("[data-field]");
     takeDrop([...event.dataTransfer.files], field?.dataset.field);
   });
-  start().then(changed, (error) => verdict("unreadable", "The verifier does not start", String(error),
+  start().then(() => changed(false), (error) => verdict("unreadable", "The verifier does not start", String(error),
     "This browser may be too old, or forbid WebAssembly. Nothing is proved."));
 })();

@@ -12,7 +12,7 @@ import { counted, grouped, periodText, shortTime } from "./evidence.js";
  *   results: string, undecided: string, signers: string, nodes: string,
  *   absent: Lack[], gaps: Lack[], coverage: import("../../scribe-http/ui/lib/coverage-view.js").CoverageSummary,
  *   names: import("../../scribe-http/ui/lib/coverage-view.js").NameSummary,
- *   acceptable_erasures: string | null, exceptions: string | null,
+ *   acceptable_erasures: string | null, exceptions: string | null, erased_on_request: string, accounted: string,
  *   open: string[], head: string[], tail: string[]}} SignedResult
  */
 
@@ -29,13 +29,32 @@ export function signedHeadline(signed) {
   const empty = signed.coverage.logs.filter(({ events }) => !events).length;
   const caveats = `${signed.limit === "0" ? "; the file has only counts" : ""}${
     empty ? `; ${counted(String(empty), "log")} ${empty > 1 ? "have" : "has"} no events` : ""}`;
-  if (open.length) return ["open", `Valid, but inconclusive: ${found} ${covered}${caveats}`];
+  if (listsUndecided) return ["open", `Valid, but not the results: ${found} ${covered}${caveats}`];
+  if (open.length) return ["open", `Valid, but events may be missing: ${found} ${covered}${caveats}`];
   const claim = results === "0" ? "there is no result" : `${found}, and no others`;
-  const except = signed.exceptions ? `, except at most ${counted(signed.exceptions, "erased version")},` : "";
+  const ground = signed.accounted === signed.erased_on_request ? " that the orders account for" : "";
+  const except = signed.exceptions ? `, except at most ${counted(signed.exceptions, "erased version")}${ground},` : "";
   // A green verdict over events that are known to be missing or unsearched must say so.
   const accepted = signed.gaps.length || signed.absent.some(({ count }) => count) ? ", apart from what you accepted" : "";
   return ["valid", `Valid: ${claim}${except} ${covered}${accepted}${skipsOlder ? "; some older entries are not covered" : ""}${caveats}`];
 }
+
+/** Why events may be missing, and what the reader can do, by the names in `open`. @type {Record<string, string>} */
+const OPEN_IN_WORDS = {
+  partial: "The sender limited the number of events in this file. Ask for the same query without a limit.",
+  empty: "Nothing was recorded where this question searched. The name of the log may be mistyped, or the period may be wrong.",
+  missing_field: "The question relies on a field that some or all events do not have, so it could not find those events.",
+  undecided: "Some events could not be searched, for example because they were erased or are unreadable. Any of them might have matched.",
+  later: "The period had not ended when this file was made. Ask for a new file after it has.",
+  erased_result: "Some matching events were erased or lost, so you cannot read what they said.",
+  doubt: "The filter may not mean what its writer intended. Read it, and the remarks below.",
+  recorded_gap: "A system that sends these logs has reported that it may have lost events.",
+  unlisted_session: "The person opened sessions that this question does not follow. Ask for a new file.",
+};
+
+/** The reasons of an inconclusive result, for a reader who does not know the ledger's terms. @param {SignedResult} signed */
+export const openInWords = ({ open, lists_undecided: listsUndecided }) => (listsUndecided
+  ? ["This file lists the events that could not be searched, instead of those that match."] : open.flatMap((name) => OPEN_IN_WORDS[name] ?? []));
 
 /** @param {SignedResult} signed */
 export function signedWarnings({ nodes, open, limit, lists_undecided: listsUndecided }) {
@@ -108,16 +127,3 @@ export function showOffers(section, offers) {
 
 /** @param {HTMLElement} section */
 export const acceptedOffers = (section) => [...section.querySelectorAll("input")].filter((box) => box.checked).map((box) => box.value);
-
-/**
- * Offers to accept the erased versions of a signed result.
- * @param {HTMLElement} section
- * @param {string | null} count
- */
-export function showErasures(section, count) {
-  const [box, text] = /** @type {[HTMLInputElement, HTMLElement]} */ (/** @type {unknown} */ (section.querySelectorAll("input, span")));
-  section.hidden = !count;
-  box.checked &&= box.value === count;
-  box.value = count ?? "";
-  text.textContent = count && `Accept ${counted(count, "erased version")}`;
-}

@@ -5,16 +5,21 @@ import { counted, grouped, shortTime, timeText } from "./evidence.js";
 /**
  * @typedef {{position: string, key: string, index: string, kind: string, undecided: string | null, ledger_ms: string | null,
  *   time_ms: string | null, is_untimed: boolean, author: string, erased_by: string | null, is_lost: boolean, length: string | null,
- *   value: string | null, roles: string[] | null, is_line: boolean, cells: string[]}} Row
+ *   value: string | null, roles: string[] | null, is_line: boolean, cells: string[], metadata: string[]}} Row
  * @typedef {{ok: boolean, error?: string, kept: string, found: string, rows: Row[], unseen: boolean}} RowPage
- * @typedef {{rows(first: number, search: string, columns: string[]): RowPage, event(position: number): {name: string, text: string}[]}} RowSource
- * @typedef {{total: string, about: string, timeName: string, listsUndecided: boolean, columns: string[], fields: string[]}} TableContents
- *   `total` versions are in the file; `about` is its key or prefix; `columns` are shown at first, and `fields` are offered
+ * @typedef {{rows(first: number, search: string, columns: string[], isWhole?: boolean): RowPage,
+ *   event(position: number): {name: string, text: string}[]}} RowSource
+ * @typedef {{total: string, about: string, timeName: string, listsUndecided: boolean, columns: string[], fields: string[],
+ *   isOpen?: boolean}} TableContents
+ *   `total` versions are in the file; `about` is its key or prefix; `columns` are shown at first, and `fields` are offered;
+ *   `isOpen` if the file may omit results
  */
 
 const PAGE_ROWS = 100;
-/** About a hundred sheets. A browser would take minutes to lay out all rows of a large file. */
-const PRINTED_ROWS_MAX = 3000;
+/** A few hundred sheets. A browser would take minutes to lay out all events of a large file. */
+const PRINTED_ROWS_MAX = 3000, PRINTED_CHARACTERS_MAX = 3_000_000;
+/** Paper does not scroll, so further columns are printed under their row. */
+const PRINTED_COLUMNS_MAX = 3;
 /** @type {Record<string, string>} */
 const UNDECIDED = { lost: "lost", erased: "erased", unreadable: "the filter cannot read it", untimed: "no readable time" };
 
@@ -52,7 +57,7 @@ export class ResultTable {
       clearTimeout(this.timer);
       this.timer = setTimeout(() => this.turnTo(0), 150);
     });
-    addEventListener("beforeprint", () => this.draw(0, PRINTED_ROWS_MAX));
+    addEventListener("beforeprint", () => this.draw(0, true));
     addEventListener("afterprint", () => this.turnTo(this.first));
     this.part("adding").addEventListener("submit", (event) => {
       event.preventDefault();
@@ -86,7 +91,7 @@ export class ResultTable {
     // A single row has nothing to choose from.
     this.opened = new Set(contents.total === "1" ? ["0"] : []);
     this.part("fields").replaceChildren(...contents.fields.map((value) => make("option", { value })));
-    this.part("mistake").textContent = "";
+    this.part("mistake").textContent = this.part("saved").textContent = "";
     this.section.querySelector("h2")?.replaceChildren(contents.listsUndecided ? "The undecided versions" : "The results");
     this.section.hidden = contents.total === "0";
     this.turnTo(0);
@@ -110,14 +115,25 @@ export class ResultTable {
 
   turnTo(/** @type {number} */ first) {
     this.first = first;
-    this.draw(first, PAGE_ROWS);
+    this.draw(first, false);
   }
-  /** @param {number} first @param {number} most more than a page when the table is printed */
-  draw(first, most) {
+  /** As many whole rows as can be printed. @param {string} search */
+  printedRows(search) {
+    const all = this.source.rows(0, search, this.columns, true), { rows } = all;
+    let characters = 0;
+    for (let count = 0; count < rows.length; count += 1) {
+      characters += rows[count].value?.length ?? 0;
+      if (count === PRINTED_ROWS_MAX || count > 0 && characters > PRINTED_CHARACTERS_MAX) return { ...all, rows: rows.slice(0, count) };
+      if (count === rows.length - 1) rows.push(...this.source.rows(rows.length, search, this.columns, true).rows);
+    }
+    return all;
+  }
+  /** @param {number} first @param {boolean} isPrinted */
+  draw(first, isPrinted) {
     if (this.section.hidden) return;
-    const search = this.part("search").value, { kept, found, rows } = this.source.rows(first, search, this.columns);
-    while (rows.length < Math.min(most, Number(found) - first)) rows.push(...this.source.rows(first + rows.length, search, this.columns).rows);
-    const { total, about, timeName, listsUndecided } = this.contents, end = first + rows.length, isPrinted = most > PAGE_ROWS;
+    const search = this.part("search").value;
+    const { kept, found, rows } = isPrinted ? this.printedRows(search) : this.source.rows(first, search, this.columns);
+    const { total, about, timeName, listsUndecided, isOpen } = this.contents, end = first + rows.length;
     const isDescribed = rows.some((row) => row.roles), hasTimes = rows.some((row) => row.ledger_ms !== null);
     const hasMilliseconds = rows.some((row) => Number(row.time_ms) % 1000);
     /** @type {[string, string, (row: Row) => string][]} */
@@ -130,9 +146,9 @@ export class ResultTable {
     if (!hasTimes || rows.some((row) => row.key !== about)) facts.push([isDescribed ? "Log" : "Key", "log", (row) => row.key]);
     const names = [...isDescribed ? ["Who", "What", "Object"] : [], ...this.columns];
     // Without descriptions, the filter's fields say little, so the event's beginning stands beside them until the reader chooses.
-    const hasPreview = !isDescribed && this.columns.every((name) => this.contents.columns.includes(name));
+    const hasPreview = !isPrinted && !isDescribed && this.columns.every((name) => this.contents.columns.includes(name));
     if (hasPreview) names.push("Event");
-    this.part("rows").classList.toggle("wide", names.length > 3);
+    const further = isPrinted ? names.splice(PRINTED_COLUMNS_MAX) : [];
 
     const removal = (/** @type {string} */ name) => make("button", { type: "button", className: "remove", ariaLabel: `Remove the column ${name}`,
       title: "Remove this column", onclick: () => this.removeColumn(name) }, "×");
@@ -144,21 +160,29 @@ export class ResultTable {
       make("th", { scope: "col", className: "right" }, "Entry")));
     this.section.querySelector("tbody")?.replaceChildren(...rows.flatMap((row) => {
       const texts = [...row.roles ?? [], ...row.cells, ...hasPreview ? [row.value ?? ""] : []], remark = remarkOn(row);
-      const cells = remark ? [make("td", { colSpan: names.length }, make("em", {}, remark))] : texts.map((text, at) =>
+      const cells = remark && names.length ? [make("td", { colSpan: names.length }, make("em", {}, remark))] : texts.slice(0, names.length).map((text, at) =>
         make("td", { className: hasPreview && at === names.length - 1 ? "preview" : text ? `cell ${widthOf(text)}` : "cell blank" },
           make("span", { className: "label", ariaHidden: "true" }, names[at]), make("bdi", {}, text)));
       // A line of text is the What, and also takes the column of the Object.
       if (row.is_line && !remark) cells.splice(1, 2, Object.assign(cells[1], { colSpan: 2, className: "cell long text-line" }));
-      return this.line(row, facts.map(([, className, textOf]) => make("td", { className: `${className} ${widthOf(textOf(row))}` }, textOf(row))), cells);
+      const lead = facts.map(([, className, textOf]) => make("td", { className: `${className} ${widthOf(textOf(row))}` }, textOf(row)));
+      const line = make("tr", {}, ...lead, ...cells, make("td", { className: "number" }, grouped(row.index)));
+      const whole = make("td", { colSpan: facts.length + names.length + 1 });
+      if (!isPrinted) return this.openable(row, line, whole);
+      const named = further.map((name, at) => [name, texts[names.length + at]]).filter(([, text]) => text);
+      whole.append(...named.map(([name, text]) => make("span", { className: "further" }, make("b", {}, name), " ", make("bdi", {}, text))),
+        remark && !names.length ? make("em", {}, remark) : "", ...[row.value ?? "", ...row.metadata].filter(Boolean).map((text) => make("pre", {}, text)));
+      return [line, make("tr", { className: "whole" }, whole)];
     }));
 
     const omitted = String(Number(total) - Number(kept)), isSearched = Boolean(search.trim()), isCut = isPrinted && end < Number(found);
     this.part("count").textContent = [
       isSearched ? `${grouped(found)} of ${grouped(kept)} shown${isPrinted ? `, which contain “${search.trim()}”` : ""}.`
-        : omitted === "0" && !isCut ? `All ${grouped(total)}.` : "",
+        : omitted !== "0" || isCut ? "" : isOpen ? `${grouped(total)} in this file.` : `All ${grouped(total)}.`,
+      isOpen && "Others may be missing.",
       isCut && `Only the first ${grouped(String(end))} of ${grouped(found)} are printed.`,
       omitted !== "0" && `The table and the search omit the last ${grouped(omitted)} of ${grouped(total)}, because the file is too large. All were verified.`,
-      (isSearched || isCut || omitted !== "0") && `The CSV file has all ${grouped(total)}.`,
+      (isSearched || isCut || omitted !== "0") && `The CSV file has ${isOpen ? "these" : "all"} ${grouped(total)}.`,
     ].filter(Boolean).join(" ");
     this.part("pages").hidden = isPrinted || Number(found) <= PAGE_ROWS;
     this.part("page").textContent = `Rows ${grouped(String(first + 1))} to ${grouped(String(end))} of ${grouped(found)}`;
@@ -168,17 +192,15 @@ export class ResultTable {
 
   /**
    * A row, and its event if it is open.
-   * @param {Row} row @param {HTMLElement[]} facts @param {HTMLElement[]} cells
+   * @param {Row} row @param {HTMLElement} line @param {HTMLElement} cell for the event
    */
-  line(row, facts, cells) {
-    const [head] = facts, line = make("tr", {}, ...facts, ...cells, make("td", { className: "number" }, grouped(row.index)));
+  openable(row, line, cell) {
+    const [head] = line.children, whole = make("tr", { className: "whole" }, cell);
     const button = make("button", { type: "button", className: "opener", title: "Show the whole event" }, ...head.childNodes);
-    const width = [...line.children].reduce((sum, cell) => sum + /** @type {HTMLTableCellElement} */ (cell).colSpan, 0);
-    const whole = make("tr", { className: "whole" });
     const draw = () => {
       const isOpen = this.opened.has(row.position);
       button.ariaExpanded = String(isOpen);
-      if (isOpen) whole.replaceChildren(make("td", { colSpan: width }, ...this.wholeEvent(row)));
+      if (isOpen) cell.replaceChildren(...this.wholeEvent(row));
       if (isOpen) line.after(whole);
       else whole.remove();
       return isOpen ? [line, whole] : [line];

@@ -3,19 +3,25 @@
 //! `scribe-proof` decides everything. Numbers are text, because JavaScript's are exact only up to 2^53.
 
 mod coverage;
+mod erasures;
 mod events;
 mod evidence;
 mod indent;
+mod search;
 mod signed;
 mod table;
+mod text;
 
 use scribe_proof::answer::{ANSWER_LENGTH_MAX, Found};
+use scribe_proof::order_file::OrderVerdict;
 use scribe_proof::policy::POLICY_LENGTH_MAX;
 use scribe_proof::{
-    Answer, AsOf, Claim, CommitmentHasher, Entry, Included, KEY_LENGTH_MAX, KeyType, LeafKind,
-    Metadata, Policy, PolicyError, PolicyReport, Prev, Question, Receipt, SearchAnswer,
-    SignedCheckpoint, SystemKind, Trust, VerifierKey, cosignature, readable,
+    Answer, AnswerError, AsOf, CheckpointError, Claim, CommitmentHasher, Entry, Hash, Included,
+    KEY_LENGTH_MAX, KeyType, LeafKind, Metadata, Policy, PolicyError, PolicyReport, Prev, Question,
+    Receipt, ReceiptError, SearchAnswer, SignedCheckpoint, SystemKind, Trust, VerifierKey,
+    cosignature, readable,
 };
+use sha2::{Digest as _, Sha256};
 
 use crate::json::Json;
 
@@ -82,7 +88,10 @@ pub struct Session {
     trust: Option<Trusted>,
     entry: Option<Included<Entry>>,
     hasher: Option<CommitmentHasher>,
+    digest: Sha256,
     reading: Option<evidence::Reading>,
+    /// The files of orders that `trust` has verified.
+    orders: Vec<OrderVerdict>,
     /// It is set only when a whole file is valid.
     table: Option<events::EventTable>,
     answer: String,
@@ -132,8 +141,30 @@ impl Trusted {
     }
 }
 
-/// The step, the error, and the quorum if only cosignatures are missing.
-type Refusal = (&'static str, String, Json);
+type Members = Vec<(&'static str, Json)>;
+
+/// The answer for a file that is rejected. `cause` may show that the file need not be changed: `unmet` is the quorum if only
+/// cosignatures are missing, and `other_ledger` is the file's ledger if the user trusts no ledger of that name.
+fn refusal(step: &'static str, error: impl ToString, cause: Option<&ReceiptError>) -> Members {
+    let other_ledger = match cause {
+        Some(ReceiptError::Origin(
+            PolicyError::UnknownOrigin { found }
+            | PolicyError::Checkpoint(CheckpointError::OtherOrigin { found, .. }),
+        )) => Some(found),
+        _ => None,
+    };
+    vec![
+        ("ok", Json::Flag(false)),
+        ("step", Json::text(step)),
+        ("error", Json::text(error)),
+        ("unmet", Json::maybe(cause.and_then(ReceiptError::missing_cosignature))),
+        ("other_ledger", Json::maybe(other_ledger)),
+    ]
+}
+
+fn cause_of(error: &AnswerError) -> Option<&ReceiptError> {
+    if let AnswerError::Receipt(cause) = error { Some(cause) } else { None }
+}
 
 impl Session {
     /// Makes a buffer for an input, and forgets what was found from the earlier one.
@@ -141,13 +172,14 @@ impl Session {
         if length > input.longest() {
             return None;
         }
-        if input != Input::Piece {
+        if !matches!(input, Input::Piece | Input::Search | Input::Columns) {
             self.entry = None;
             self.hasher = None;
             self.reading = None;
         }
         if input == Input::Trust {
             self.trust = None;
+            self.orders.clear();
         }
         let place = &mut self.inputs[input as usize];
         place.clear();
@@ -166,11 +198,21 @@ impl Session {
     }
 
     fn fail(&mut self, step: &'static str, error: impl ToString) {
-        self.tell(vec![
-            ("ok", Json::Flag(false)),
-            ("step", Json::text(step)),
-            ("error", Json::text(error)),
-        ]);
+        self.tell(refusal(step, error, None));
+    }
+
+    /// See [`crate::digest_begin`]. Answers `{ok, sha256}`.
+    pub fn digest_begin(&mut self) {
+        self.digest.reset();
+        self.inputs[Input::Piece as usize].clear();
+        self.digest_piece();
+    }
+
+    /// See [`crate::digest_piece`]. Answers `{ok, sha256}`.
+    pub fn digest_piece(&mut self) {
+        self.digest.update(&self.inputs[Input::Piece as usize]);
+        let hash = Hash(self.digest.clone().finalize().into());
+        self.tell(vec![("ok", Json::Flag(true)), ("sha256", Json::text(hash.to_hex()))]);
     }
 
     /// See [`crate::read_trust`]. Answers `{ok, kind, owners, logs, witnesses, rules, quorum}`.
@@ -229,15 +271,8 @@ impl Session {
         let entry = match receipt.verify(trusted) {
             Ok(entry) => entry,
             Err(error) => {
-                let unmet = Json::maybe(error.missing_cosignature());
-                let (step, error) = (error.step(), error.to_string());
-                return self.tell(vec![
-                    ("ok", Json::Flag(false)),
-                    ("step", Json::text(step)),
-                    ("error", Json::text(error)),
-                    ("unmet", unmet),
-                    ("cosigned", cosigned),
-                ]);
+                let refused = refusal(error.step(), &error, Some(&error));
+                return self.tell([refused, vec![("cosigned", cosigned)]].concat());
             }
         };
         let mut members = vec![
@@ -267,11 +302,11 @@ impl Session {
         trusted: &Trusted,
         answer: &Answer,
         has_key: bool,
-    ) -> Result<AsOf<Found>, Refusal> {
+    ) -> Result<AsOf<Found>, Members> {
         let mut question = answer.question().clone();
         if has_key {
             let key = readable::read_key(&self.inputs[Input::EntryKey as usize]);
-            let key = key.map_err(|error| ("question", error.to_string(), Json::Null))?;
+            let key = key.map_err(|error| refusal("question", error, None))?;
             question = match question.claim() {
                 Claim::Latest => Question::latest(&key),
                 Claim::History => Question::history(&key, question.since()),
@@ -279,13 +314,7 @@ impl Session {
             };
         }
         let found = answer.verify(trusted, &question, Some(answer.at()));
-        found.map_err(|error| {
-            let unmet = match &error {
-                scribe_proof::AnswerError::Receipt(error) => error.missing_cosignature(),
-                _ => None,
-            };
-            (error.step(), error.to_string(), Json::maybe(unmet))
-        })
+        found.map_err(|error| refusal(error.step(), &error, cause_of(&error)))
     }
 
     /// Tells the page what an answer proves: as for a receipt, and `answer` `{claim, at, key, end, since, versions}`. There
@@ -294,20 +323,14 @@ impl Session {
     fn tell_answer(
         &mut self,
         question: &Question,
-        found: Result<AsOf<Found>, Refusal>,
+        found: Result<AsOf<Found>, Members>,
         cosigned: Json,
     ) {
         let found = match found {
             Ok(found) => found,
-            Err((step, error, unmet)) => {
-                return self.tell(vec![
-                    ("unmet", unmet),
-                    ("ok", Json::Flag(false)),
-                    ("step", Json::text(step)),
-                    ("error", Json::text(error)),
-                    ("cosigned", cosigned),
-                    ("answer", Json::Flag(true)),
-                ]);
+            Err(mut refused) => {
+                refused.extend([("cosigned", cosigned), ("answer", Json::Flag(true))]);
+                return self.tell(refused);
             }
         };
         let versions = found.versions.iter().map(|version| {
@@ -480,6 +503,7 @@ fn describe_entry(included: &Included<Entry>) -> Json {
         ("transaction_position", Json::text(entry.transaction_position)),
         ("transaction_length", Json::text(entry.transaction_length)),
         ("leaf_hash", Json::text(entry.leaf_hash)),
+        ("says", Json::maybe(erasures::said_by(entry))),
         ("redacted", Json::Flag(entry.kind != LeafKind::System && entry.is_redacted())),
     ])
 }

@@ -93,7 +93,21 @@ pub extern "C" fn value_end() {
     with(Session::value_end);
 }
 
-/// Starts an evidence file, after [`read_trust`] and the entry key. With `writes_csv` 1, each answer has the next part of
+/// Starts the SHA-256 hash of a file as it is stored.
+#[expect(unsafe_code, reason = "called from the page by this name")]
+#[unsafe(no_mangle)]
+pub extern "C" fn digest_begin() {
+    with(Session::digest_begin);
+}
+
+/// Hashes the next piece of that file, and answers the hash of all pieces so far.
+#[expect(unsafe_code, reason = "called from the page by this name")]
+#[unsafe(no_mangle)]
+pub extern "C" fn digest_piece() {
+    with(Session::digest_piece);
+}
+
+/// Starts an evidence file or a file of erasures, after [`read_trust`] and the entry key. With `writes_csv` 1, each answer has the next part of
 /// the table of its results. For the file of one value, `writes_csv` puts the value into the last answer.
 #[expect(unsafe_code, reason = "called from the page by this name")]
 #[unsafe(no_mangle)]
@@ -108,7 +122,8 @@ pub extern "C" fn evidence_piece() {
     with(Session::evidence_piece);
 }
 
-/// Ends the file, and answers what it proves. With `has_key` 1, it must be about the entry key.
+/// Ends the file, and answers what it proves. With `has_key` 1, it must be about the entry key. A signed result is compared
+/// with each order's file that was valid since [`read_trust`].
 #[expect(unsafe_code, reason = "called from the page by this name")]
 #[unsafe(no_mangle)]
 pub extern "C" fn evidence_end(has_key: u32) {
@@ -116,10 +131,11 @@ pub extern "C" fn evidence_end(has_key: u32) {
 }
 
 /// Answers up to 100 rows of the last valid file, from the `first` that has the search words, with a cell for each column.
+/// With `is_whole` 1, no text is cut.
 #[expect(unsafe_code, reason = "called from the page by this name")]
 #[unsafe(no_mangle)]
-pub extern "C" fn table_rows(first: u32) {
-    with(|session| session.table_rows(first as usize));
+pub extern "C" fn table_rows(first: u32, is_whole: u32) {
+    with(|session| session.table_rows(first as usize, is_whole != 0));
 }
 
 /// Answers the whole event of the row with this `position`, indented.

@@ -5,12 +5,13 @@
 
 Without --cases: the receipts of testdata/vectors. With it: a JSON list of {name, receipt, trust, value, key, verdict, says},
 where receipt and value are files, trust is text, and verdict is what the page must say: `valid` (with this value),
-`exists` (no value was checked), `mismatch`, or `unreadable` (whom the user trusts, or a cosignature is missing). Prints a line per part; exit 1 at
+`exists` (no value was checked), `mismatch`, or `unreadable` (whom the user trusts, another ledger, or a cosignature is missing). Prints a line per part; exit 1 at
 the first thing that is not as it must be.
 """
 import argparse
 import json
 import pathlib
+import re
 import socket
 import sys
 import tempfile
@@ -123,6 +124,10 @@ def run_cases(page, cases):
             page.choose("value", case["value"])
         if case.get("key") is not None:
             page.paste("key", case["key"])
+        # Another ledger's key is a likely mistake of the reader, and no sign of a change.
+        origin = re.search(rb"\Ac2sp.*?\n\n(\S+)\n", pathlib.Path(case["receipt"]).read_bytes(), re.S)
+        if case["verdict"] == "mismatch" and origin and origin[1] + b"+" not in case["trust"].encode():
+            case = {**case, "verdict": "unreadable", "says": " but the file is from ledger"}
         # The page begins sentences with a capital letter.
         page.expect(case["name"], case["verdict"], [case["says"][1:]] if case.get("says") else [])
         counts[case["verdict"]] = counts.get(case["verdict"], 0) + 1

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import gzip
-import json
 import lzma
 import pathlib
 import zipfile
@@ -51,16 +50,14 @@ def check(page: Any, directory: pathlib.Path, receipt: dict[str, str]) -> None:
     drop([one, write("8.value", b"\xff\0<b>")], "valid")
 
     drop([packed], "valid", "4 results")
-    expect("the rows saved from gzip", len(saved_table(page, directory / "results.csv")), 5)
+    expect("the rows saved from gzip", len(saved_table(page, directory / "good.csv")), 5)
     drop([write("changed.gz", gzip.compress(changed.read_bytes()))], "mismatch")
-    for path in (zipped, write("good.xz", lzma.compress(good.read_bytes())), write("cut.gz", packed.read_bytes()[:-4]),
-                 write("more.gz", packed.read_bytes() + other.read_bytes())):
+    for path in (zipped, write("good.xz", lzma.compress(good.read_bytes()))):
         drop([path], "unreadable", "Unpack it", target="[data-field=receipt]")
-
-    # `scribe verify` reads these, so they are no sign of a change.
-    order = json.dumps({"erasure": pathlib.Path(receipt["receipt"]).read_text(), "partial": True}).encode()
-    for path in (write("T-17.jsonl", order + b"\n" + order), write("wide.evidence", good.read_text().encode("utf-16"))):
-        drop([path], "unreadable", "Not checked", "scribe verify", target="[data-field=receipt]")
+    for path in (write("cut.gz", packed.read_bytes()[:-4]), write("more.gz", packed.read_bytes() + other.read_bytes())):
+        drop([path], "unreadable", "cut off or damaged", "unpack it", target="[data-field=receipt]")
+    for encoding in "utf-16-le", "utf-16-be":
+        drop([write(f"{encoding}.evidence", f"\ufeff{good.read_text()}".encode(encoding))], "valid", "4 results")
 
     drop([good], "valid")
     for encoding in "utf-8", "utf-8-sig", "utf-16":

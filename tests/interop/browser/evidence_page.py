@@ -49,7 +49,7 @@ def verdict_of(case: dict[str, Any]) -> str:
 
 def saved_table(page: Any, path: pathlib.Path) -> list[list[str]]:
     """Presses "Save as CSV", and reads the file."""
-    return list(csv.reader(saved_bytes(page, "save", path).decode().splitlines()))
+    return list(csv.reader(saved_bytes(page, "save", path).decode("utf-8-sig").splitlines()))
 
 
 def saved_bytes(page: Any, button: str, path: pathlib.Path) -> bytes:

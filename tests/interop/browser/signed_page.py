@@ -19,7 +19,7 @@ class Auditor:
 
     def give(self, name: str, verdict: str, *says: str) -> str:
         case = self.cases[name]
-        path = self.directory / f"{name}.evidence"
+        path = self.directory / f"{name.replace(':', '')}.evidence"
         path.write_bytes(case["evidence"].encode())
         self.page.paste("trust", case["policy"])
         self.page.choose("receipt", path)
@@ -52,17 +52,17 @@ def check_queries(auditor: Auditor, shots: Callable[[str], None]) -> None:
     give("the ledger's key alone", "valid", "Only the ledger’s key vouches")
     give("a limit", "open", "the file reached its limit")
     give("erased results", "open", "erased, as the signers state", "deleted")
-    table = saved_table(page, auditor.directory / "results.csv")
+    table = saved_table(page, auditor.directory / "erased results.csv")
     expect("the saved entries", [row[0] for row in table], ["index", *map(str, range(15, 0, -1))])
     expect("an erased row", table[-1], ["1", "old/1", "erased", *["2026-03-02T00:00:00.000Z"] * 2, "p1", ""])
     for name, case in auditor.cases.items():
         if "acceptable_erasures" in case:
             give(name, "open")
-            page.browser.run("document.querySelector('#erasures input').click()")
+            page.browser.run("document.querySelector('#erasures-box').click()")
             page.expect("accepted erasures", "valid", [f"except at most {case['acceptable_erasures']} erased version"])
     give("the list of undecided versions", "open", "4 undecided versions")
     shots("13-signed-undecided")
-    reasons = [row[-1] for row in saved_table(page, auditor.directory / "undecided.csv")]
+    reasons = [row[-1] for row in saved_table(page, auditor.directory / "the list of undecided versions-undecided.csv")]
     expect("the saved reasons", reasons, ["undecided", "lost", "erased", "untimed", "unreadable"])
 
     give("a missing field", "open", "“usr” is spelled right")
@@ -85,8 +85,7 @@ def check_described(auditor: Auditor, shots: Callable[[str], None]) -> None:
     page, give = auditor.page, auditor.give
     give("described: several pages", "valid", "4 events under log/ match “@who:ann”", "log/: 4 results", "who “user”")
     shots("17-described")
-    (auditor.directory / "results.csv").unlink()
-    head, *table = saved_table(page, auditor.directory / "results.csv")
+    head, *table = saved_table(page, auditor.directory / "described several pages.csv")
     times = [row[head.index("event_time")] or "untimed" for row in table]
     expect("the order of the saved times", times, sorted(times))
     expect("the order of the rows", page.browser.run(ROWS), [int(row[0]) for row in table])

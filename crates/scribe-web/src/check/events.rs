@@ -3,19 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use scribe_proof::Metadata;
-use scribe_proof::field::show_time;
 use scribe_proof::filter::{Content, Field, Version};
 use scribe_proof::json::decode as decode_string;
 use scribe_proof::query::each_token;
-use scribe_proof::query::{Query, Undecided};
-use scribe_proof::readable::{self, show_key};
+use scribe_proof::query::{Query, Undecided, grouped};
+use scribe_proof::readable::show_key;
 
 use super::indent::indented;
+use super::search::Phrases;
+use super::table::with_milliseconds;
+use super::text::{shown, unescaped};
 use super::{Input, Session};
 use crate::json::Json;
 
-/// The most bytes that the table keeps. Every version is verified and saved, even if it is not kept.
-const BYTES_MAX: usize = if cfg!(test) { 16 << 10 } else { 64 << 20 };
+/// The most bytes that the table keeps, of the 4 GiB that WebAssembly can address. Every version is verified and saved, even if it is not kept.
+const BYTES_MAX: usize = if cfg!(test) { 16 << 10 } else { 2 << 30 };
 /// The rows that the page shows at a time.
 const PAGE_ROWS: usize = 100;
 /// The most characters of a cell. The opened row has the rest.
@@ -95,20 +97,27 @@ impl Event {
         size_of::<Event>() + self.key.len() + self.author.len() + value + pairs
     }
 
-    /// All that the search box looks at, in lower case. A string with escapes is also there as it reads.
+    /// All that the search box looks at, in lower case: each fact as the table shows it, and as the file has it.
     fn searchable(&self) -> String {
-        let time = self.event_ms.map(show_time).unwrap_or_default().replace('T', " ");
+        let time = self.event_ms.map(with_milliseconds).unwrap_or_default();
+        let (time, index) = (time.replace('T', " ").replace('Z', ""), self.index);
         let (key, author) = (show_key(&self.key), show_key(&self.author));
         let value = self.text().unwrap_or_default();
-        let mut all = [&time, &key, &author, &self.index.to_string(), value].join("\n");
+        // No phrase continues over this separator.
+        let mut all = [&time, &key, &author, &index.to_string(), &grouped(index), value].join("\0");
         if value.contains('\\') {
-            each_token(value.as_bytes(), &mut |_, token| all.extend(["\n", &string_of(token)]));
+            each_token(value.as_bytes(), &mut |_, token| all.extend(["\0", &string_of(token)]));
         }
-        self.metadata().for_each(|(_, text)| all.extend(["\n", text]));
+        self.metadata().for_each(|(_, text)| all.extend(["\0", text]));
         all.to_lowercase()
     }
 
-    fn describe(&self, position: usize, query: &Query, fields: &[Field]) -> Json {
+    fn describe(&self, position: usize, query: &Query, fields: &[Field], is_whole: bool) -> Json {
+        let cut = |text: &str| match text.char_indices().nth(CELL_CHARACTERS_MAX) {
+            Some((end, _)) if !is_whole => Json::Text(shown(&text[..end]) + "…"),
+            _ => Json::Text(shown(text)),
+        };
+        let metadata = self.metadata().map(|(name, text)| cut(&format!("{name}: {text}")));
         let cells = |texts: Vec<String>| Json::List(texts.iter().map(|text| cut(text)).collect());
         let roles = query.roles(&self.version()).map(|roles| cells(roles.cells()));
         let is_line =
@@ -127,7 +136,8 @@ impl Event {
             ("erased_by", Json::maybe(self.erased_by)),
             ("is_lost", Json::Flag(self.is_lost)),
             ("length", Json::maybe(self.content.as_ref().map(|(value, _)| value.len()))),
-            ("value", self.text().map_or(Json::Null, cut)),
+            ("value", self.text().map_or(Json::Null, |text| cut(&unescaped(text)))),
+            ("metadata", Json::List(metadata.collect())),
             ("roles", roles.unwrap_or(Json::Null)),
             ("is_line", Json::Flag(is_line)),
             ("cells", cells(self.cells(query, fields))),
@@ -139,7 +149,7 @@ impl Event {
         let part = |name: String, text: &str| {
             Json::Object(vec![
                 ("name", Json::text(name)),
-                ("text", Json::Text(readable::lines(text))),
+                ("text", Json::Text(shown(&unescaped(text)))),
             ])
         };
         let value = self.text().unwrap_or_default();
@@ -159,13 +169,6 @@ impl Event {
 /// Empty unless the token is a string.
 fn string_of(token: &str) -> std::borrow::Cow<'_, str> {
     decode_string(token.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(""))
-}
-
-fn cut(text: &str) -> Json {
-    match text.char_indices().nth(CELL_CHARACTERS_MAX) {
-        Some((end, _)) => Json::text(format_args!("{}…", &text[..end])),
-        None => Json::text(text),
-    }
 }
 
 /// The first versions of a file, in the order of the table.
@@ -231,23 +234,20 @@ impl EventTable {
     }
 
     /// The rows from the `first` that the search box leaves.
-    fn rows(&self, first: usize, fields: &[Field]) -> Json {
+    fn rows(&self, first: usize, fields: &[Field], is_whole: bool) -> Json {
         let positions = self.search.1.iter().skip(first).take(PAGE_ROWS);
         Json::List(
-            positions.map(|at| self.events[*at].describe(*at, &self.query, fields)).collect(),
+            positions
+                .map(|at| self.events[*at].describe(*at, &self.query, fields, is_whole))
+                .collect(),
         )
     }
 
     fn search(&mut self, text: &str) {
         if self.search.0 != text {
-            let words = Vec::from_iter(
-                text.split_whitespace().map(|word| word.trim_matches('"').to_lowercase()),
-            );
-            let has_all = |at: &usize| {
-                let all = self.events[*at].searchable();
-                words.iter().all(|word| all.contains(word))
-            };
-            let found = (0..self.events.len()).filter(|at| words.is_empty() || has_all(at));
+            let phrases = Phrases::parse(text);
+            let has_all = |at: &usize| phrases.are_in(&self.events[*at].searchable());
+            let found = (0..self.events.len()).filter(|at| phrases.is_empty() || has_all(at));
             self.search = (text.to_owned(), found.collect());
         }
     }
@@ -262,12 +262,12 @@ impl Session {
     /// Keeps the table of a file that has proved valid. Returns its first `rows`, and the `fields` to offer.
     pub(super) fn keep_table(&mut self, table: EventTable) -> [(&'static str, Json); 2] {
         let table = self.table.insert(table);
-        [("rows", table.rows(0, &[])), ("fields", table.offered_fields())]
+        [("rows", table.rows(0, &[], false)), ("fields", table.offered_fields())]
     }
 
     /// See [`crate::table_rows`]. Answers `{ok, kept, found, rows, unseen}`, or an error with step `column`. `unseen` is set if no
     /// version of the table has the last column.
-    pub fn table_rows(&mut self, first: usize) {
+    pub fn table_rows(&mut self, first: usize, is_whole: bool) {
         let [search, columns] = [Input::Search, Input::Columns]
             .map(|it| String::from_utf8_lossy(&self.inputs[it as usize]));
         let Some(table) = &mut self.table else {
@@ -287,7 +287,7 @@ impl Session {
             ("ok", Json::Flag(true)),
             ("kept", Json::text(table.events.len())),
             ("found", Json::text(table.search.1.len())),
-            ("rows", table.rows(first, &fields)),
+            ("rows", table.rows(first, &fields, is_whole)),
             ("unseen", Json::Flag(is_unseen)),
         ];
         self.tell(members);
@@ -325,7 +325,7 @@ mod tests {
     fn rows(session: &mut Session, search: &str, columns: &str) -> Value {
         put(session, Input::Search, search.as_bytes());
         put(session, Input::Columns, columns.as_bytes());
-        session.table_rows(0);
+        session.table_rows(0, false);
         answer(session)
     }
 

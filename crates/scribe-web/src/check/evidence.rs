@@ -8,10 +8,14 @@ use scribe_proof::field_index::TIME_END;
 use scribe_proof::query::Query;
 use scribe_proof::{Policy, readable};
 
+use super::erasures::ErasureFile;
 use super::events::{Event, EventTable, Events};
 use super::signed::SignedFile;
 use super::table::Table;
-use super::{Input, Session, Trusted, describe_checkpoint, describe_cosigners, kind_name};
+use super::{
+    Input, Members, Session, Trusted, cause_of, describe_checkpoint, describe_cosigners, kind_name,
+    refusal,
+};
 use crate::json::Json;
 
 /// A line of this length is too long, with any line end and byte order mark.
@@ -25,6 +29,8 @@ pub(super) struct Reading {
     policy: Option<Policy>,
     /// If the first line begins such a file, this reads all lines in place of `verifier`.
     signed: Option<SignedFile>,
+    /// Likewise.
+    erasures: Option<ErasureFile>,
     /// The beginning of the next line.
     line: Vec<u8>,
     /// The added columns, if the page wants the CSV file.
@@ -47,7 +53,7 @@ struct Read {
 }
 
 impl Reading {
-    fn piece(&mut self, piece: &[u8]) -> Result<(), EvidenceError> {
+    fn piece(&mut self, piece: &[u8]) -> Result<(), Members> {
         for part in piece.split_inclusive(|byte| *byte == b'\n') {
             self.line.extend_from_slice(part);
             if part.ends_with(b"\n") || self.line.len() >= LINE_LENGTH_REFUSED {
@@ -57,14 +63,21 @@ impl Reading {
         Ok(())
     }
 
-    fn end_line(&mut self) -> Result<(), EvidenceError> {
-        if let Some(policy) = self.policy.take().filter(|_| begins_signed_file(&self.line)) {
-            self.signed = Some(SignedFile::new(policy, self.saved_columns.take()));
+    fn end_line(&mut self) -> Result<(), Members> {
+        match self.policy.take() {
+            Some(policy) if begins_signed_file(&self.line) => {
+                self.signed = Some(SignedFile::new(policy, self.saved_columns.take()));
+            }
+            Some(policy) => self.erasures = ErasureFile::begun_by(&self.line, policy),
+            None => {}
         }
         if let Some(signed) = &mut self.signed {
-            return signed.line(&std::mem::take(&mut self.line));
+            return signed.line(&std::mem::take(&mut self.line)).map_err(refused);
         }
-        let hits = self.verifier.line(&self.line)?;
+        if let Some(erasures) = &mut self.erasures {
+            return erasures.line(&std::mem::take(&mut self.line));
+        }
+        let hits = self.verifier.line(&self.line).map_err(refused)?;
         self.line.clear();
         hits.iter().for_each(|hit| self.take(hit));
         Ok(())
@@ -129,6 +142,7 @@ impl Session {
             verifier: Verifier::new(trusted.clone()),
             policy: Some(policy),
             signed: None,
+            erasures: None,
             line: Vec::new(),
             saved_columns,
             read: Read { table, ..Read::default() },
@@ -141,8 +155,9 @@ impl Session {
         let Some(reading) = &mut self.reading else {
             return self.fail("evidence", "no evidence file was started");
         };
-        if let Err(error) = reading.piece(&self.inputs[Input::Piece as usize]) {
-            return self.refuse(&error);
+        if let Err(refused) = reading.piece(&self.inputs[Input::Piece as usize]) {
+            self.reading = None;
+            return self.tell(refused);
         }
         let (results, csv) = match &mut reading.signed {
             Some(signed) => (signed.listed, signed.csv()),
@@ -154,21 +169,27 @@ impl Session {
     }
 
     /// See [`crate::evidence_end`]. Answers `{ok, question, at, time_ms, results, erased, lost, rows, fields, csv, search, checkpoint,
-    /// cosigned}`, or an error as [`Session::evidence_piece`] does. `signed.rs` has the answer for its files.
+    /// cosigned}`, or an error as [`Session::evidence_piece`] does. `signed.rs` and `erasures.rs` have the answers for their files.
     pub fn evidence_end(&mut self, has_key: bool) {
         let Some(mut reading) = self.reading.take() else {
             return self.fail("evidence", "no evidence file was started");
         };
         if !reading.line.is_empty()
-            && let Err(error) = reading.end_line()
+            && let Err(refused) = reading.end_line()
         {
-            return self.refuse(&error);
+            return self.tell(refused);
+        }
+        if let Some(file) = reading.erasures {
+            let members = file.end(&mut self.orders).unwrap_or_else(|refused| refused);
+            return self.tell(members);
         }
         if let Some(file) = reading.signed {
-            return self.signed_end(file, has_key).unwrap_or_else(|error| self.refuse(&error));
+            return self
+                .signed_end(file, has_key)
+                .unwrap_or_else(|error| self.tell(refused(error)));
         }
         let (proved, mut read) = match reading.end() {
-            Err(error) => return self.refuse(&error),
+            Err(error) => return self.tell(refused(error)),
             Ok(ended) => ended,
         };
         let (about, question) = describe_question(&proved.asked);
@@ -224,19 +245,17 @@ impl Session {
         }
         is_other
     }
+}
 
-    fn refuse(&mut self, error: &EvidenceError) {
-        self.reading = None;
-        self.tell(vec![
-            ("ok", Json::Flag(false)),
-            ("step", Json::text(error.step())),
-            ("error", Json::text(error)),
-            ("later", Json::Flag(error.needs_newer_version())),
-            ("too_few_signers", Json::Flag(matches!(error.reason, Reason::TooFewSigners(_)))),
-            ("other_ledger_key", Json::Flag(matches!(error.reason, Reason::OtherLedgerKey))),
-            ("unmet", Json::maybe(error.missing_cosignature())),
-        ]);
-    }
+fn refused(error: EvidenceError) -> Members {
+    let cause = if let Reason::Proof(error) = &error.reason { cause_of(error) } else { None };
+    let mut members = refusal(error.step(), &error, cause);
+    members.extend([
+        ("later", Json::Flag(error.needs_newer_version())),
+        ("too_few_signers", Json::Flag(matches!(error.reason, Reason::TooFewSigners(_)))),
+        ("other_ledger_key", Json::Flag(matches!(error.reason, Reason::OtherLedgerKey))),
+    ]);
+    members
 }
 
 /// The key or prefix that a question is about, and the question.

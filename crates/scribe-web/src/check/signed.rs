@@ -11,10 +11,10 @@ use scribe_proof::{Policy, readable};
 use super::coverage::{describe_coverage, describe_names};
 use super::events::{Event, EventTable, Events};
 use super::table::Table;
-use super::{Input, Session, describe_checkpoint, describe_cosigners, describe_entry, kind_name};
+use super::{
+    Input, Members, Session, describe_checkpoint, describe_cosigners, describe_entry, kind_name,
+};
 use crate::json::Json;
-
-type Members = Vec<(&'static str, Json)>;
 
 const ALL_GAPS: (Lack, Option<String>) = (Lack::Events, None);
 
@@ -106,7 +106,11 @@ impl Session {
                     .collect();
                 let count = String::from_utf8_lossy(&self.inputs[Input::AcceptedErasures as usize]);
                 result.accepted_erasures = count.parse().unwrap_or(0);
-                members.extend(describe_query(&result, &file.policy));
+                let accounted = result.accounted_for_by(&self.orders);
+                if accounted == result.erased.by_order {
+                    result.accepted_erasures = accounted;
+                }
+                members.extend(describe_query(&result, &file.policy, accounted));
                 query = result.asked.query;
             }
             Statement::Entry(row) => {
@@ -129,7 +133,7 @@ impl Session {
     }
 }
 
-fn describe_query(result: &SignedResult, policy: &Policy) -> Members {
+fn describe_query(result: &SignedResult, policy: &Policy, accounted: u64) -> Members {
     let tree = result.checkpoint.checkpoint();
     let report = policy.evaluate(&result.checkpoint).ok();
     let checkpoint = vec![
@@ -141,7 +145,7 @@ fn describe_query(result: &SignedResult, policy: &Policy) -> Members {
     ];
     vec![
         ("proves", Json::text("query")),
-        ("signed", describe_result(result)),
+        ("signed", describe_result(result, accounted)),
         ("checkpoint", Json::Object(checkpoint)),
         ("cosigned", report.as_ref().map_or(Json::Null, describe_cosigners)),
     ]
@@ -192,7 +196,7 @@ fn describe_offers(result: &SignedResult) -> [Json; 2] {
     [Json::List(absent.collect()), Json::List(offers_of(Lack::Events))]
 }
 
-fn describe_result(result: &SignedResult) -> Json {
+fn describe_result(result: &SignedResult, accounted: u64) -> Json {
     let SignedResult { asked, tally, .. } = result;
     let ([absent, gaps], report, summary) =
         (describe_offers(result), result.report(), result.summary());
@@ -225,6 +229,8 @@ fn describe_result(result: &SignedResult) -> Json {
         ("absent", absent),
         ("gaps", gaps),
         ("acceptable_erasures", Json::maybe(result.acceptable_erasures())),
+        ("erased_on_request", Json::text(result.erased.by_order)),
+        ("accounted", Json::text(accounted)),
         ("exceptions", Json::maybe(result.exceptions())),
         ("open", Json::List(result.gaps().iter().map(|gap| Json::text(gap.name())).collect())),
         ("head", Json::List(summary.head.iter().map(Json::text).collect())),

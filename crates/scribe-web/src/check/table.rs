@@ -106,7 +106,7 @@ impl Table {
     }
 }
 
-fn with_milliseconds(ms: u64) -> String {
+pub(super) fn with_milliseconds(ms: u64) -> String {
     let time = show_time(ms);
     if time.contains('.') { time } else { time.replace('Z', ".000Z") }
 }
