@@ -25,7 +25,7 @@ export function signedHeadline(signed) {
   const found = listsUndecided ? counted(undecided, "undecided version") : counted(results, "result");
   // The sender may have chosen an earlier time.
   const place = signed.has_chosen_start ? "in the searched keys, from a start that the sender chose," : "in the searched keys";
-  const covered = `${place} up to ${shortTime(asOf)}`;
+  const covered = `${place} up to ${shortTime(asOf).replace(/\.\d+/, "")}`;
   const empty = signed.coverage.logs.filter(({ events }) => !events).length;
   const caveats = `${signed.limit === "0" ? "; the file has only counts" : ""}${
     empty ? `; ${counted(String(empty), "log")} ${empty > 1 ? "have" : "has"} no events` : ""}`;

@@ -170,7 +170,7 @@ export class ResultTable {
       const whole = make("td", { colSpan: facts.length + names.length + 1 });
       if (!isPrinted) return this.openable(row, line, whole);
       const named = further.map((name, at) => [name, texts[names.length + at]]).filter(([, text]) => text);
-      whole.append(...named.map(([name, text]) => make("span", { className: "further" }, make("b", {}, name), " ", make("bdi", {}, text))),
+      whole.append(...named.map(([name, text]) => make("span", { className: "further" }, make("b", {}, `${name}:`), " ", make("bdi", {}, text))),
         remark && !names.length ? make("em", {}, remark) : "", ...[row.value ?? "", ...row.metadata].filter(Boolean).map((text) => make("pre", {}, text)));
       return [line, make("tr", { className: "whole" }, whole)];
     }));
