@@ -204,6 +204,7 @@ def an_order_gets_the_verdict_of_the_command(page: Auditor, ledger: Ledger) -> N
     page.give(ledger.write("cut.jsonl", order.read_bytes().splitlines(True)[0]), "mismatch", "cut off")
     ledger.run("erasure", "list", "--out=list.jsonl")
     page.give(ledger.directory / "list.jsonl", "exists", "receipts about erasures", "on the ground “request” (T-18)")
+    page.look("list")
 
 
 def orders_account_for_erased_versions(page: Auditor, ledger: Ledger) -> None:

@@ -125,8 +125,8 @@ def run_cases(page, cases):
         if case.get("key") is not None:
             page.paste("key", case["key"])
         # Another ledger's key is a likely mistake of the reader, and no sign of a change.
-        origin = re.search(rb"\Ac2sp.*?\n\n(\S+)\n", pathlib.Path(case["receipt"]).read_bytes(), re.S)
-        if case["verdict"] == "mismatch" and origin and origin[1] + b"+" not in case["trust"].encode():
+        signers = re.findall(r"\n— (\S+) ", pathlib.Path(case["receipt"]).read_text(errors="replace"))
+        if case["verdict"] == "mismatch" and signers and not any(f"{name}+" in case["trust"] for name in signers):
             case = {**case, "verdict": "unreadable", "says": " but the file is from ledger"}
         # The page begins sentences with a capital letter.
         page.expect(case["name"], case["verdict"], [case["says"][1:]] if case.get("says") else [])
