@@ -548,7 +548,7 @@ func (l *Ledger) checkExtends(ctx context.Context, pinned, found *Checkpoint, ca
 	inconsistent := func(err error) error {
 		if list := l.trust.signersOf(found); list.recoveredSize < pinned.Size && list.recovered > l.trust.signersOf(pinned).serial {
 			err = fmt.Errorf("the ledger was recovered at %d entries, and you saw %d; hint: keep a copy of the pin file, "+
-				"replace it with the file `.archived` beside it, and resend later writes", list.recoveredSize, pinned.Size)
+				"replace it with the file `.archived` beside it (without one, remove it), and resend later writes", list.recoveredSize, pinned.Size)
 		}
 		return failed("consistency", err, pinned.Note, found.Note)
 	}

@@ -934,7 +934,7 @@ export class Ledger {
       const recovered = await this.#trust.lossSince(pinned.note, found.note);
       if (recovered !== undefined) {
         throw new VerificationFailed('consistency', `the ledger was recovered at ${recovered} entries, and you saw ${pinned.size}; hint: keep a `
-          + 'copy of the pin file, replace it with the file `.archived` beside it, and resend later writes', evidence);
+          + 'copy of the pin file, replace it with the file `.archived` beside it (without one, remove it), and resend later writes', evidence);
       }
       const [old, newer] = pinned.size < found.size ? [pinned, found] : [found, pinned];
       let hashes = [];

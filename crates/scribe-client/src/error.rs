@@ -261,7 +261,7 @@ pub enum VerificationError {
     /// As [`Self::Inconsistent`], and the ledger's owner admits that it continues from a copy with fewer entries.
     #[error(
         "the ledger was recovered at {size} entries, and you saw {seen}; hint: keep a copy of the pin file, replace it \
-         with the file `.archived` beside it, and resend later writes"
+         with the file `.archived` beside it (without one, remove it), and resend later writes"
     )]
     #[non_exhaustive]
     Recovered {

@@ -1,6 +1,5 @@
 # shellcheck shell=bash
 node_with_events audit/app
-scribe checkpoint >pinned.txt
 @type 'scribe policy update'
 scribe checkpoint >newest.txt
 stop

@@ -311,7 +311,7 @@ class Core:
             if (size := (yield from self.trust()).loss_since(pinned, note)) is not None:
                 text = (
                     f"the ledger was recovered at {size} entries, and you saw {pinned.size}; hint: keep a copy of the pin "
-                    "file, replace it with the file `.archived` beside it, and resend later writes"
+                    "file, replace it with the file `.archived` beside it (without one, remove it), and resend later writes"
                 )
             raise VerificationFailed("consistency", text, pinned.text, note.text) from None
 

@@ -37,6 +37,13 @@ pub struct SurvivorLog {
     pub last_log_id: (u64, u64),
 }
 
+/// Whether the ledger of a stopped node has a signer list. `false` if its data cannot be read. Blocks.
+pub fn has_signer_list(options: &NodeOptions) -> bool {
+    // The entries do not have the ledger's name, and any one serves to find the list.
+    let Ok(log) = SurvivorLog::without_keys(options, "scribe.invalid") else { return false };
+    signer_list(KeyEntryList::read(&log.store), &log.origin).is_ok_and(|list| list.is_some())
+}
+
 impl SurvivorLog {
     /// Blocks.
     ///

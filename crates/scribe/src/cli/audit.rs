@@ -146,7 +146,18 @@ pub(crate) async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         return show(&arguments, outcome, text).map(drop).map_err(hinted);
     }
     let has_policy = options.policy.is_some();
-    let report = show(&arguments, audit(audited, options).await, text)?;
+    let kept = match (&audited, options.policy.clone().zip(options.pinned.clone())) {
+        (Audited::Live(client), Some(kept)) => Some((client.clone(), kept)),
+        _ => None,
+    };
+    let report = match (show(&arguments, audit(audited, options).await, text), kept) {
+        (Err(failure), Some((client, (policy, kept)))) if failure.exit == Exit::Verification => {
+            return Err(
+                super::common::owners::with_recovery(failure, &client, &policy, &kept).await
+            );
+        }
+        (report, _) => report?,
+    };
     // A full audit also finds a replaced key in the entries, which is the only way for a mirror or a directory.
     for note in report.notes.iter().filter(|note| Some(*note) != warned.as_ref()) {
         say(format_args!("note: {note}"));

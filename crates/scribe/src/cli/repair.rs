@@ -20,7 +20,7 @@ use crate::node::repair::{
     Repair, RepairOutcome, TrustError, Trusted, recover, repair, trust_checkpoint,
 };
 use crate::node::restore::listed::keep_for_start;
-use crate::node::survivor::SurvivorLog;
+use crate::node::survivor::{SurvivorLog, has_signer_list};
 use crate::store::error::StoreError;
 use crate::world::blocking;
 
@@ -65,8 +65,8 @@ pub(crate) struct Arguments {
     /// and verifiers keep their keys. The data may be those of a stopped member, which becomes the only one
     #[arg(long, value_name = "FILE", requires = "new_keys")]
     owner_key: Vec<PathBuf>,
-    /// With --owner-key, sign without asking although a current owner is missing
-    #[arg(long, requires = "owner_key")]
+    /// With --new-keys, go on although the key of a current owner is missing
+    #[arg(long, requires = "new_keys")]
     yes: bool,
     /// At the next start, before retention runs, reapply the erasures, holds and retention rules recorded after this
     /// copy of the ledger was taken. Create the file with `scribe erasure list --out`
@@ -193,6 +193,14 @@ async fn continue_under_new_keys(
     let is_owned = !owners.is_empty();
     if is_owned {
         expect_recoverable(arguments, config, options.clone(), &owners).await?;
+    } else if !arguments.yes {
+        let options = options.clone();
+        if blocking::run(move || has_signer_list(&options)).await.map_err(stopped)? {
+            return Err(Failure::user(
+                "this ledger has an owner key, without which verifiers take it for another ledger",
+            )
+            .hint("nothing was changed; add --owner-key. If that key is lost, add --yes"));
+        }
     }
     let done = blocking::run(move || recover(&options, &owners));
     let (outcome, size, has_rules) =

@@ -95,6 +95,8 @@ async fn first_vkey_and_policy_outlast_every_machine_and_key_of_a_cluster() {
         })
         .await;
         user.ok("put log/unlisted {} --vkey vkey --pin vkey.pin");
+        user.says(0, "query log/ --out unlisted.evidence", "the owner's list lacks");
+        user.says(0, "cluster status", "the owner's list lacks");
         user.says(1, "policy sign --owner-key owner", &format!("- node {old} "));
         user.ok("policy sign --owner-key owner --yes");
         user.writes_and_verifies(&format!("without-{old}"));
@@ -287,6 +289,11 @@ async fn recovery_outranks_a_lost_list_and_the_old_majority_convinces_no_pin_and
     user.url = survivor.url();
     user.writes_and_verifies("recovered");
     user.says(3, "put after 1 --vkey vkey --pin lost.pin", "was recovered at");
+    for line in
+        ["audit --policy policy --checkpoint", "policy update --policy policy --out new --pin"]
+    {
+        user.says(3, &format!("{line} lost.pin"), "the owner states that the ledger was recovered");
+    }
     user.save("recovered.checkpoint", "checkpoint");
 
     cluster.nodes.values_mut().for_each(|node| node.start(&flags));
@@ -303,6 +310,7 @@ async fn recovery_outranks_a_lost_list_and_the_old_majority_convinces_no_pin_and
     user.ok("put last 1 --wait archived");
     user.ok(&format!("restore {archive} --data-dir copy --key-dir none"));
     user.ok("audit copy --policy policy --checkpoint recovered.checkpoint");
+    user.says(1, "repair --new-keys --data-dir copy --key-dir none", "has an owner key");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

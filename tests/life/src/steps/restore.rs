@@ -160,8 +160,8 @@ fn follow(
             life.new_archive()?;
         }
         life.nodes[n].settings = life.settings.clone();
-        let owner = if way.is_owned { "--owner-key ../owner.key --yes" } else { "" };
-        life.must(n, &format!("repair --new-keys {owner} {DIRECTORIES}"))?;
+        let owner = if way.is_owned { "--owner-key ../owner.key" } else { "" };
+        life.must(n, &format!("repair --new-keys --yes {owner} {DIRECTORIES}"))?;
         life.newest = None;
         life.past.remove(&State::Rotated);
     } else if hint.contains("copy its objects") {

@@ -305,7 +305,7 @@ impl Expected {
                         "the entries do not give the root hash of {who}: at tree size {size} they give {root}, it has {expected}"
                     ),
                 )
-                .hint("keep both: if the checkpoint's signatures are good, the ledger was rewritten"));
+                .hint("keep both: if the checkpoint's signatures are good, the ledger was rewritten, or lost entries in a recovery"));
             }
         }
         Ok(())

@@ -137,7 +137,9 @@ async fn edge_at(
             edge.root(),
             since.root
         );
-        let hint = hint("keep the file: if its signatures are good, the ledger was rewritten");
+        let hint = hint(
+            "keep the file: if its signatures are good, the ledger was rewritten, or lost entries in a recovery",
+        );
         return Err(Finding::new(SINCE, reason).hint(hint).into());
     }
     Ok(edge)

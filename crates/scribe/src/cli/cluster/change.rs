@@ -92,7 +92,7 @@ async fn changed(client: &ClientArgs, sentence: String) -> Result<(), Failure> {
     // The change is made, even if these requests fail.
     let client = client.connect()?;
     say(
-        "note: if the voters have changed, run `scribe policy sign --owner-key owner.key` this week: policies may otherwise stop verifying",
+        "note: if the voters have changed, run `scribe policy sign --owner-key owner.key` now: policies fail without a majority of the listed nodes",
     );
     if let Ok(cluster) = client.cluster().await
         && let Some(warning) = cluster.warning

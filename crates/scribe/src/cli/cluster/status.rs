@@ -7,6 +7,7 @@ use crate::cli::args::{ClientArgs, parse_duration};
 use crate::cli::common::members::{
     abilities, committed, diverged, links, remarks, show, unserved, unsettled, versions,
 };
+use crate::cli::common::owners::warn_of_outdated_list;
 use crate::cli::output::{Exit, Failure, clear_terminal, say};
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -101,7 +102,11 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 None if deadline.is_some() && !unsettled.is_empty() => {
                     Err(Failure::unexpected(unsettled.join("; ")))
                 }
-                None => Ok(()),
+                None => {
+                    // Not every token may read this.
+                    client.ledger().await.iter().for_each(warn_of_outdated_list);
+                    Ok(())
+                }
             };
         }
         tokio::time::sleep(WATCH_INTERVAL).await;

@@ -1,9 +1,12 @@
-//! The owner keys of `policy sign` and `repair`, and the question before they sign.
+//! The owner keys of `policy sign` and `repair`, and what commands say about the owner's list.
 
 use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 
-use scribe_proof::{KeyType, SigningKey};
+use scribe_client::Client;
+use scribe_client::wire::LedgerInfo;
+use scribe_proof::signer_list::SignerList;
+use scribe_proof::{KeyType, Policy, SignedCheckpoint, SigningKey, Trust as _, VerifierKey};
 
 use crate::cli::common::files::{SMALL_FILE_LENGTH_MAX, read_input};
 use crate::cli::output::{Failure, is_accepted, say};
@@ -56,5 +59,44 @@ pub(crate) fn confirm(question: &str) -> Result<(), Failure> {
     match is_accepted(question, io::stdin().lock()) {
         true => Ok(()),
         false => Err(Failure::user("nothing was changed")),
+    }
+}
+
+/// The ledger's newest key, and those of its voters by ID.
+pub(crate) fn keys_of(ledger: &LedgerInfo) -> Option<(VerifierKey, Vec<(u64, VerifierKey)>)> {
+    let nodes = ledger.announcements.iter().map(|announced| {
+        let key = VerifierKey::parse(&announced.verifier_key).ok()?;
+        Some((key.name().rsplit_once("/node/")?.1.parse().ok()?, key))
+    });
+    Some((VerifierKey::parse(ledger.verifier_keys.first()?).ok()?, nodes.collect::<Option<_>>()?))
+}
+
+pub(crate) fn warn_of_outdated_list(ledger: &LedgerInfo) {
+    let list = ledger.signer_list.as_deref().and_then(|note| SignerList::parse(note).ok());
+    let Some((list, (_, nodes))) = list.zip(keys_of(ledger)) else { return };
+    if nodes.iter().any(|node| !list.signers().nodes.contains(node)) {
+        say(
+            "warning: the owner's list lacks some of today's nodes, so verifiers' policies may reject what is signed now\n\
+             hint: run `scribe policy sign --owner-key owner.key`",
+        );
+    }
+}
+
+/// Tells a recovery from a rewrite, as far as the owner's word can, if the ledger does not extend a kept checkpoint.
+pub(crate) async fn with_recovery(
+    failure: Failure,
+    client: &Client,
+    policy: &Policy,
+    kept: &SignedCheckpoint,
+) -> Failure {
+    let newest = client.checkpoint_for(policy).await.ok();
+    match newest.and_then(|newest| policy.loss_since(kept, &newest)) {
+        None => failure,
+        Some(recovery) => Failure { hints: Vec::new(), ..failure }.hint(format!(
+            "the owner states that the ledger was recovered at {} entries, and your checkpoint has {}. Keep it. A checkpoint \
+             from before the loss, such as a pin's file `.archived`, shows whether the rest is unchanged",
+            recovery.size,
+            kept.checkpoint().size
+        )),
     }
 }

@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 
-use scribe_client::wire::{LedgerInfo, SignersRequest};
+use scribe_client::wire::SignersRequest;
 use scribe_proof::VerifierKey;
 use scribe_proof::signer_list::{LedgerSigners, SignerEntry, SignerList};
 
 use crate::cli::args::ClientArgs;
-use crate::cli::common::owners::{confirm, read_owner_keys, warn_of_dropped};
+use crate::cli::common::owners::{confirm, keys_of, read_owner_keys, warn_of_dropped};
 use crate::cli::common::verifying::trust::with_all_voters;
 use crate::cli::output::{Failure, say};
 use crate::world::World;
@@ -72,6 +72,14 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     if let Some(recovery) = entry.signers().recovery {
         say(format_args!("  recovered at {} entries", recovery.size));
     }
+    if let Some([(id, _)]) = current.map(|list| &list.nodes[..])
+        && entry.signers().nodes.len() > 1
+    {
+        say(format_args!(
+            "warning: node {id} was the only listed node, so its keys alone can still satisfy a policy that was never updated\n\
+             hint: replace that node, and destroy its key directory"
+        ));
+    }
     warn_of_dropped(&ledger.owner_keys, &owners);
     if !arguments.yes {
         confirm("Compare each new key with the log of its node. Sign?")?;
@@ -80,15 +88,6 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let serial = entry.signers().serial;
     let signed = serde_json::json!({ "signed": true, "serial": serial });
     output.print(format_args!("checkpoints now carry the list {serial}"), &signed)
-}
-
-/// The ledger's newest key, and those of its voters by ID.
-fn keys_of(ledger: &LedgerInfo) -> Option<(VerifierKey, Vec<(u64, VerifierKey)>)> {
-    let nodes = ledger.announcements.iter().map(|announced| {
-        let key = VerifierKey::parse(&announced.verifier_key).ok()?;
-        Some((key.name().rsplit_once("/node/")?.1.parse().ok()?, key))
-    });
-    Some((VerifierKey::parse(ledger.verifier_keys.first()?).ok()?, nodes.collect::<Option<_>>()?))
 }
 
 fn lines(signers: &LedgerSigners) -> Vec<String> {

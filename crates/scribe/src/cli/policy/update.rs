@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::cli::args::ClientArgs;
 use crate::cli::common::files::read_checkpoint;
-use crate::cli::common::owners::confirm;
+use crate::cli::common::owners::{confirm, with_recovery};
 use crate::cli::common::verifying::trust::read_policy;
 use crate::cli::output::{Failure, say};
 use crate::observers::monitor::proof::{Consistency, consistent};
@@ -56,7 +56,10 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let client = arguments.client.connect()?;
     let newest = client.checkpoint_for(&old).await?;
     if let Some(path) = &arguments.pin {
-        check_pin(&client, &read_checkpoint(path)?.0, &newest).await?;
+        let pinned = read_checkpoint(path)?.0;
+        if let Err(failure) = check_pin(&client, &pinned, &newest).await {
+            return Err(with_recovery(failure, &client, &old, &pinned).await);
+        }
     }
     let size = newest.checkpoint().size.get();
     let (text, changes) = with_list_of(&newest, &old_text, &old)?;

@@ -35,6 +35,7 @@ impl Signers {
             });
         }
         let (ledger, external) = tokio::try_join!(client.ledger(), client.witnesses())?;
+        crate::cli::common::owners::warn_of_outdated_list(&ledger);
         let key = ledger.verifier_keys.first().and_then(|key| VerifierKey::parse(key).ok());
         let demanded = key.and_then(|key| Policy::from_key(key).ok());
         let witnesses =
