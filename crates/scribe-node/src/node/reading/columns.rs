@@ -24,6 +24,8 @@ pub(crate) struct KeepColumns {
     last_step: (Instant, u64),
     /// While the ledger is busy, no build begins before this time.
     rested_at: Instant,
+    /// The segment that was built last, when, and how long it must then wait for another build.
+    last_build: Option<(u32, Instant, Duration)>,
 }
 
 impl KeepColumns {
@@ -43,6 +45,7 @@ impl KeepColumns {
             descriptions: None,
             last_step: (now, reading.base.applied_size().get()),
             rested_at: now,
+            last_build: None,
         }
     }
 
@@ -104,10 +107,16 @@ impl Duty<Reading> for KeepColumns {
             base.slowly(|store| store.build_block()).await?;
             self.rested_at = Instant::now() + REST_FACTOR * began.elapsed();
         }
-        let Some(segment) = next.filter(|_| !must_rest) else {
+        // Columns that cannot stay, as on a disk that is nearly full, must not be built without end.
+        let repeated =
+            self.last_build.filter(|it| next.as_ref().is_some_and(|next| next.number == it.0));
+        let is_early = repeated.is_some_and(|(_, at, pause)| at.elapsed() < pause);
+        let Some(segment) = next.filter(|_| !must_rest && !is_early) else {
             return Ok(Wake::after(IDLE_PAUSE));
         };
         let (began, length) = (Instant::now(), segment.file_length);
+        let pause = repeated.map_or(IDLE_PAUSE, |it| 2 * it.2);
+        self.last_build = Some((segment.number, began, pause));
         let is_evicted = base.store.log().is_evicted(segment.number);
         base.slowly(move |store| store.build_columns(&segment)).await?;
         self.rested_at = Instant::now() + REST_FACTOR * began.elapsed();
