@@ -61,14 +61,14 @@ class Build:
         settings = settings_for(relay.server_address[1]) | {"SCRIBE_ARCHIVE": f"s3://ledger/{home.name}"}
         self.relay, self.scribe = relay, Scribe(program, home, settings)
         self.node = stack.enter_context(self.scribe.serve())
-        self.ledger = scribe_ledger.Ledger(self.node.url, vkey=self.node.vkey)
+        self.ledger = scribe_ledger.connect(self.node.url, vkey=self.node.vkey)
         self.stopping, writer = threading.Event(), threading.Thread(target=self.write)
         writer.start()
         stack.callback(writer.join)
         stack.callback(self.stopping.set)
 
     def write(self) -> None:
-        ledger = scribe_ledger.Ledger(self.node.url, vkey=self.node.vkey)
+        ledger = scribe_ledger.connect(self.node.url, vkey=self.node.vkey)
         while not self.stopping.wait(0.05):
             ledger.put("events", '{"user":"ann"}', wait="appended")
 

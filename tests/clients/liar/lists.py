@@ -97,7 +97,7 @@ def check(program: str, client: str, home: Path) -> int:
         pinned = pin.read_text()
         upload(node.port, [{"key": "k", "value": "false"}])
         for name, lists in lies.items():
-            thief.sign = lambda text, lists=lists: signature(stolen, text) + carrying(*lists)  # type: ignore[misc]
+            thief.sign = lambda text, lists=lists: signature(stolen, text) + carrying(*lists)
             for call in calls:
                 send(connect)
                 result = send(call)

@@ -10,7 +10,6 @@ picture of the search page on the demo's data, in the font Inter if that is inst
 
 import argparse
 import base64
-import codecs
 import collections
 import contextlib
 import json
@@ -194,7 +193,7 @@ def same_csv(page: Page, scribe: str, directory: Path, *arguments: str) -> str:
     table = saved(place, "*.csv").read_bytes()
     command = [scribe, "query", *arguments, "--csv", "wanted", "--server", f"http://127.0.0.1:{page.port}"]
     subprocess.run(command, cwd=place, check=True, capture_output=True)
-    of_command = codecs.BOM_UTF8 + (place / "wanted").read_bytes().removeprefix(codecs.BOM_UTF8)
+    of_command = (place / "wanted").read_bytes()
     for found, wanted in zip(table.split(b"\n"), of_command.split(b"\n"), strict=True):
         expect("a line of the table", found, wanted)
     return table.decode()

@@ -15,12 +15,11 @@ import signal
 import sys
 from pathlib import Path
 
-sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "clients/liar"))
 import check
 import console
 from rig import Binary, Node, start_cluster, wait_for, workplace
-from run import ROOT, driver, started
+from run import ROOT, driver, started  # type: ignore[import-not-found]
 from webdriver import Browser
 
 CLIENTS = ("python", "js", "go", "rust")
@@ -84,7 +83,7 @@ class Years:
         (node.directory / "token").write_text(self.run("cluster", "token"))
         node.start(self.binary)
         replace = ("cluster", "replace", str(old), f"--by={node.require('GET', '/health/ready').json()['node_id']}")
-        wait_for("it is a voter", lambda: self.binary.run(*replace, f"--server={self.first.url}", cwd=self.work).returncode == 0)
+        wait_for("it votes", lambda: self.binary.run(*replace, f"--server={self.first.url}", cwd=self.work).returncode == 0)
         self.nodes[old - 1].stop(signal.SIGKILL)
         self.nodes[old - 1] = node
         self.sign()
@@ -125,8 +124,10 @@ class Years:
         if screenshots:
             self.console.browser.screenshot(screenshots / "recovered.png")
         # To a browser that takes the lost entries for archived ones, this is a rewrite.
-        swap = "const name = Object.keys(localStorage).find((it) => it.startsWith('scribe-ledger ')), kept = localStorage[name];"
-        swap += "const it = JSON.parse(kept); localStorage[name] = arguments[0] ?? JSON.stringify({ ...it, archived: it }); return kept"
+        swap = """const name = Object.keys(localStorage).find((it) => it.startsWith('scribe-ledger '));
+            const kept = localStorage[name], it = JSON.parse(kept);
+            localStorage[name] = arguments[0] ?? JSON.stringify({ ...it, archived: it });
+            return kept"""
         kept = self.console.browser.run(swap, None)
         self.console_says("This ledger contradicts itself.")
         self.console.browser.run(swap, kept)

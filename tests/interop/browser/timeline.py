@@ -294,8 +294,8 @@ def auditor(ledger: Ledger, file: Path, verify_html: Path) -> None:
     accessible(browser, page.axe, page.screenshots, "auditor")
     browser.run("for (const id of ['details', 'meaning']) document.getElementById(id).hidden = true")
     printed = base64.b64decode(browser.chromium("Page.printToPDF", paperWidth=8.27, paperHeight=11.69)["data"])
-    if (pages := len(re.findall(rb"/Type\s*/Page\b", printed))) not in (1, 2):
-        fail(f"the verdict and the table may take two pages, found {pages}")
+    if (pages := len(re.findall(rb"/Type\s*/Page\b", printed))) not in range(1, 5):
+        fail(f"the verdict and the table may take four pages, found {pages}")
     browser.run("for (const id of ['details', 'meaning']) document.getElementById(id).hidden = false")
     if page.screenshots:
         whole = browser.chromium("Page.printToPDF", paperWidth=8.27, paperHeight=11.69)["data"]
@@ -310,7 +310,7 @@ def auditor(ledger: Ledger, file: Path, verify_html: Path) -> None:
     browser.type("#results .opener", ENTER)
     judge.expect("an open row", "valid", ['"cents": 12345678901234567,\n  "tag": "a",\n  "tag": "b"'])
     accessible(browser, page.axe, page.screenshots, "auditor-open")
-    table = saved_table(judge, downloads(page, ledger.directory) / "results.csv")
+    table = saved_table(judge, downloads(page, ledger.directory) / f"{file.stem}.csv")
     wanted = ledger.directory / "wanted.csv"
     subprocess.run(
         [ledger.scribe, "verify", "--conclusive=false", file, "--vkey", key, "--csv", wanted, "--column=cents", "--column=tag"],

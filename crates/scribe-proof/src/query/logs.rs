@@ -131,6 +131,14 @@ impl Report {
                 silence_in_words,
             ]);
         }
+        let described = self.logs().iter().map(|log| log.counts.results).sum();
+        if let rest @ 1.. = self.tally.results.saturating_sub(described)
+            && rows.len() > 1
+        {
+            rows.push(
+                ["other keys", &grouped(rest), "", "unknown: no description"].map(String::from),
+            );
+        }
         let [log_width, results_width, events_width] =
             [0, 1, 2].map(|at| rows.iter().map(|row| row[at].chars().count()).max().unwrap_or(0));
         let lines = rows.iter().map(|[log, results, events, silence]| {

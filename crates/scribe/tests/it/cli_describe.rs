@@ -140,6 +140,18 @@ fn four_logs_form_one_conclusive_file_in_the_order_of_their_times() {
 }
 
 #[test]
+fn table_of_logs_counts_the_results_of_keys_without_a_description() {
+    let node = with_four_logs();
+    describe_all(&node);
+    expect(
+        &node,
+        0,
+        "other keys",
+        "scribe put audit/new '{\"by\":\"piet\"}' && scribe query audit/ --described piet 2>&1",
+    );
+}
+
+#[test]
 fn each_gap_makes_the_result_inconclusive_and_names_its_stream() {
     let node = with_four_logs();
     describe_all(&node);
