@@ -43,8 +43,8 @@ class Serving(Process):
 class LocalCluster(Process):
     """Three nodes that are ready, with their data in `home`/cluster."""
 
-    def __init__(self, program: str | Path, home: Path, **options: Any) -> None:
-        super().__init__([program, "cluster", "up", "--nodes", "3", "--any-port", "--data-dir", "cluster"], home, **options)
+    def __init__(self, program: str | Path, home: Path, *flags: str, **options: Any) -> None:
+        super().__init__([program, "cluster", "up", "--nodes=3", "--any-port", "--data-dir=cluster", *flags], home, **options)
         self.wait_for("the cluster is ready", lambda: "cluster is ready" in self.text())
         nodes = re.findall(r"node \d +http (\S+) .* pid (\d+)", self.text())
         self.urls, self.pids = [str(url) for url, _ in nodes], [int(pid) for _, pid in nodes]

@@ -18,7 +18,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from console import ENTER, LYING, Page, ask, cells, fill, node, put
-from rig import Process, free_port
+from rig import LocalCluster, free_port
 from search import address, after, append, downloads, expect, headline, in_address, saved, search_box, signed_result, submit
 from timeline import Ledger
 from webdriver import Browser
@@ -350,11 +350,9 @@ def over_https(browser: Browser, scribe: str, directory: Path) -> None:
     request = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=test -addext subjectAltName=IP:127.0.0.1"
     more = ["-addext", "basicConstraints=CA:FALSE", "-out", str(certificate), "-keyout", str(key)]
     subprocess.run([*request.split(), *more], check=True, capture_output=True)
-    command = [scribe, "cluster", "up", "--nodes=3", "--any-port", "--data-dir=cluster", f"--cacert={certificate}", "--"]
-    command += [f"--http-tls-cert={certificate}", f"--http-tls-key={key}"]
-    with Process(command, directory) as cluster:
-        cluster.wait_for("the cluster is ready", lambda: "cluster is ready" in cluster.text())
-        ports = [int(port) for port in re.findall(r"node \d +http \S+:(\d+)", cluster.text())]
+    flags = f"--cacert={certificate}", "--", f"--http-tls-cert={certificate}", f"--http-tls-key={key}"
+    with LocalCluster(scribe, directory, *flags) as cluster:
+        ports = [int(url.rpartition(":")[2]) for url in cluster.urls]
         trusted = ssl.create_default_context(cafile=certificate)
         lines = "".join(json.dumps({"key": key, "value": value}) + "\n" for key, value in first_events())
         upload = f"https://127.0.0.1:{ports[0]}/v1/entries?wait=published"
