@@ -9,7 +9,6 @@
 import argparse
 import codecs
 import json
-import re
 import ssl
 import subprocess
 import tempfile
