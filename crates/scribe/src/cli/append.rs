@@ -47,13 +47,14 @@ To send events directly from a log shipper, see docs/shippers.md.";
 
 /// Append events, such as log lines, to a stream (a key with one version per event)
 ///
+/// To send a vendor's log, run `scribe append audit/okta okta/ --kind okta --source okta`. With --kind, the command
+/// splits the files into events, skips those that are already stored, and describes the stream, so that
+/// `scribe query --who` can search it. A file of another kind is rejected.
+///
 /// A file needs --source, and each of its events is then delivered exactly once. The ledger records how far each file
 /// has been read, so you can rerun the command to resume after a crash or a log rotation, even on another machine.
 /// FILE may be a directory or a quoted glob pattern. If a file is truncated or removed before it has been fully read,
 /// the gap is recorded and the command exits with code 3. If a last line still awaits its newline, it exits with code 2.
-///
-/// For a common vendor's log, add --kind. It splits the files into events, skips those that are already stored, and
-/// describes the stream, so that `scribe query --who` can search it. A file of another kind is rejected.
 ///
 /// Without --kind, files named *.csv or *.tsv are tables. Other files must be JSON: one event per line, or one array. Plain text needs
 /// --lines. Tables and lists of events need --row-key. A new source stores nothing unless all of its files parse, and

@@ -45,8 +45,9 @@ const MAIN_COMMANDS: [MainCommand; 13] = [
     },
     MainCommand {
         name: "append",
-        flags: "source follow check dry-run events-in csv",
+        flags: "source kind follow check dry-run",
         examples: &[
+            "append audit/okta okta/ --kind okta --source okta",
             r#"append audit/app <<< '{"user":"ann","action":"login"}'"#,
             "append audit/app '/var/log/app/audit.log*' --source web1 --follow",
         ],
@@ -77,8 +78,8 @@ const MAIN_COMMANDS: [MainCommand; 13] = [
         name: "verify",
         flags: "vkey policy value entry-key csv",
         examples: &[
-            "verify 7.proof --vkey ledger.vkey",
             "verify march.evidence --policy policy.txt --csv march.csv",
+            "verify 7.proof --vkey ledger.vkey",
         ],
     },
 ];
@@ -93,6 +94,29 @@ const FOLDED_FLAGS: [(&str, &str); 2] = [
         "proved vkey policy pin",
         "To verify the response: --vkey FILE or --policy FILE (--help lists more options)",
     ),
+];
+
+/// In `--help`, the flags of a command that its short help lacks: the command, a heading, and the flags below it.
+const FLAG_GROUPS: [(&str, &str, &str); 15] = [
+    ("append", "Splitting files into events", "lines events-in row-key encoding"),
+    ("append", "Tables", "csv header delimiter quotes all-rows"),
+    ("append", "Delivery", "from-end idempotency-key retry-for wait metrics-addr base64"),
+    ("append", "Verification", "proved vkey policy pin"),
+    ("append", "Connection and output", "server cacert token-file output"),
+    ("query", "Other conditions", "filter object described zone since appended-since at"),
+    ("query", "Results", "oldest-first undecided column"),
+    ("query", "Verification", "proved vkey policy pin"),
+    ("query", "Connection and output", "server cacert token-file output"),
+    ("verify", "Accepting what a result leaves open", "may-lack accept-erasures conclusive"),
+    (
+        "verify",
+        "Enforcing the question of a signed result",
+        "prefix query who object described descriptions from until time zone up-to",
+    ),
+    ("verify", "Enforcing the question of a proof", "at where all current ledger-time values"),
+    ("verify", "Output", "column metadata ground count-by out-dir output"),
+    ("verify", "Checking a receipt against an erasure", "erasure done"),
+    ("verify", "Comparing two checkpoints", "old new proof"),
 ];
 
 /// The headings in `scribe --help`, each with its first command. A group ends where the next one begins.
@@ -115,7 +139,7 @@ pub(super) fn with_help(program: Command) -> Command {
     );
     program.help_template(template).mut_subcommands(|command| {
         let main = main_command(&command);
-        with_short_help(command, main)
+        with_flag_groups(with_short_help(command, main))
     })
 }
 
@@ -142,6 +166,21 @@ fn main_command(command: &Command) -> Option<&'static MainCommand> {
 
 fn has_flags(command: &Command, names: &str) -> bool {
     names.split(' ').all(|name| command.get_arguments().any(|flag| flag.get_long() == Some(name)))
+}
+
+fn with_flag_groups(mut command: Command) -> Command {
+    let name = command.get_name().to_owned();
+    for (_, heading, flags) in FLAG_GROUPS.into_iter().filter(|group| group.0 == name) {
+        debug_assert!(has_flags(&command, flags));
+        for long in flags.split(' ') {
+            let flag = command.get_arguments().find(|flag| flag.get_long() == Some(long));
+            // This moves the flag to the end, which gives the headings their order.
+            if let Some(id) = flag.map(|flag| flag.get_id().clone()) {
+                command = command.mut_arg(id, |flag| flag.help_heading(heading));
+            }
+        }
+    }
+    command
 }
 
 fn with_short_help(mut command: Command, main: Option<&MainCommand>) -> Command {

@@ -33,20 +33,20 @@ const STOPPED: &str = "the query was stopped, so its output is not complete";
 
 /// Search events and values with a filter
 ///
-/// Searches every version of one key, or of all keys under a prefix that ends in /. Results are printed newest entry
-/// first, as tab-separated columns: event time, index, key and value. A fifth column explains why a version has no
-/// value or is undecided. With --output json, each line is a JSON object.
+/// To see what a person did, run `scribe query audit/ --who ann --from 2026-03-01`. Add `--out ann.evidence` to write a
+/// signed result: a file that an auditor checks offline with `scribe verify`. It has a receipt for each event, and a
+/// statement that no match is missing, signed by a majority of the voting nodes. Without --out, the completeness of the
+/// results is not verified.
 ///
-/// With --who or --described, the query searches logs of different shapes together, using what `scribe describe` has
-/// recorded about each. Results are then sorted by event time, and show who, what and object instead of the value. The
-/// summary shows each log's events and its longest silence, and counts the other events that contain a name.
+/// With --who or --described, the query searches logs of different shapes together, using their descriptions. Results
+/// are sorted by event time, and show who, what and object. The summary shows each log's events and its longest
+/// silence, and counts the other events that contain a name.
+///
+/// Any other query prints the newest entry first, as tab-separated columns: event time, index, key and value. A fifth
+/// column explains why a version has no value or is undecided.
 ///
 /// A version is undecided if it might match but cannot be checked, because it was erased or the filter or --time cannot
 /// read it. A summary on stderr counts results and undecided versions, and reports any field that occurs in no event.
-///
-/// With --out, the command writes a signed result: a file that a third party can check offline with `scribe verify
-/// FILE`. It contains a receipt for each event, and a statement that no match is missing, signed by a majority of the
-/// voting nodes. Without --out, the completeness of the results is not verified.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Filter syntax (enclose the filter in single quotes in the shell):
   user.name:ann        the field, or any array element in it, equals ann (ignoring case)

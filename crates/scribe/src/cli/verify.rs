@@ -43,44 +43,26 @@ const HEAD_LENGTH: u64 = 64 * 1_024;
 
 /// Verify a file from `prove`, `query --out` or `forget` offline
 ///
-/// Specify what you trust: either the ledger's public key (--vkey), or a trust policy that also lists its nodes
-/// (--policy). Obtain the key or policy independently of the file. If verification fails, the command exits with code 3.
-/// If the file is valid, but its result is not conclusive, the command exits with code 4.
+/// Run `scribe verify ann.evidence --vkey ledger.vkey`, with the ledger's public key or, as --policy, a trust policy.
+/// Obtain either one independently of the file. The exit code is 3 if verification fails, and 4 if the file is valid but
+/// its result is not conclusive.
 ///
-/// A signed result (`scribe query --out`) contains the results of a query and the nodes' statement that there are no
-/// others. The command prints the query and anything that makes the result inconclusive. Check that it is the query you
-/// expect, or enforce that with --query, --prefix, --time, --from and --until. Use --csv to export the results.
+/// The verdict states what the file proves. A true answer to another question, or an outdated one, is valid too, so check
+/// the question that is printed, or enforce it with the options below. That includes the descriptions of its logs, for
+/// which the signers do not vouch.
 ///
-/// The result of a query with --who or --described also contains the descriptions of its streams. They are part of the
-/// question, and the signers do not vouch for them. Check those that are printed, or obtain them in advance and pass
-/// --descriptions.
-///
-/// A receipt (`scribe prove`) proves that one version of one key is in the ledger. The command prints the entry's key,
-/// index, kind and time. A receipt for a different key would also be valid, so check the output or pass --entry-key. If
-/// the file was created with --values, you do not need to supply the value.
-///
-/// A receipt does not prove that the version is the newest, or that some other entry does not exist. Files from `scribe
-/// prove` with --latest, --history or --prefix do, as of the tree size that is printed. An outdated file is still
-/// valid, so check that size or pass --at.
-///
-/// A file from `scribe prove --where` contains all results of a field index search, and proves that there are no
-/// others. Check the search that is printed, or enforce it with --prefix, --where, --all or --current, --from, --until,
-/// and --time or --ledger-time.
-///
-/// A file from `scribe forget` requires no additional options. The verdict separates what is proved from what is only stated.
-///
-/// With --erasure, the command verifies that an erasure covers the receipt's entry, and with --done, that the ledger reported
-/// the erasure as complete. `scribe erase --out-dir` writes both files. An erasure's receipt can also be verified on its own.
+/// A receipt (`scribe prove`) proves that one version of one key is in the ledger, but not that it is the newest. Files
+/// from `scribe prove` with --latest, --history, --prefix or --where also prove that there are no others.
 ///
 /// With --old, --new and --proof, the command verifies that the newer checkpoint extends the older one, which means
-/// that no entry was changed or removed. After a key rotation, the old ledger key keeps signing for 30 days; to compare
-/// checkpoints that are further apart, pass a --policy that lists both keys.
+/// that no entry was changed or removed. If the ledger key has changed between them and the ledger has no signer list,
+/// pass a --policy that lists both keys.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Example:
-  $ scribe verify greeting.proof --entry-key greeting --vkey ledger.vkey
-
-Example: verify a signed result and export it as CSV
+#[command(after_help = "Example: verify a signed result and export it as CSV
   $ scribe verify march.evidence --policy policy.txt --csv march.csv --column verb
+
+Example: verify the receipt of one key
+  $ scribe verify greeting.proof --entry-key greeting --vkey ledger.vkey
 
 Example: in a script, accept only a result for this exact query
   $ scribe verify march.evidence --policy policy.txt --prefix audit/app \\
