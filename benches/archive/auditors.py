@@ -6,6 +6,7 @@ is timed in the Python client, and a signed result as `scribe query --out`. Requ
 
 import argparse
 import contextlib
+import importlib
 import os
 import re
 import socket
@@ -16,8 +17,8 @@ import time
 from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
-import scribe_ledger
 from rig import Scribe, workplace
 from rig.stores import Store, settings_for
 
@@ -61,14 +62,18 @@ class Build:
         settings = settings_for(relay.server_address[1]) | {"SCRIBE_ARCHIVE": f"s3://ledger/{home.name}"}
         self.relay, self.scribe = relay, Scribe(program, home, settings)
         self.node = stack.enter_context(self.scribe.serve())
-        self.ledger = scribe_ledger.connect(self.node.url, vkey=self.node.vkey)
+        self.ledger = self.connect()
         self.stopping, writer = threading.Event(), threading.Thread(target=self.write)
         writer.start()
         stack.callback(writer.join)
         stack.callback(self.stopping.set)
 
+    def connect(self) -> Any:
+        # Only here, so that --help needs no client.
+        return importlib.import_module("scribe_ledger").connect(self.node.url, vkey=self.node.vkey)
+
     def write(self) -> None:
-        ledger = scribe_ledger.connect(self.node.url, vkey=self.node.vkey)
+        ledger = self.connect()
         while not self.stopping.wait(0.05):
             ledger.put("events", '{"user":"ann"}', wait="appended")
 

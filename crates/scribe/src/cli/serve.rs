@@ -53,7 +53,7 @@ pub(crate) struct Arguments {
     #[command(flatten)]
     settings: SettingArgs,
     /// Run as a read replica of this archive, such as s3://BUCKET/FOLDER. A replica does not vote or hold the ledger's
-    /// keys, and lags by at most archive_interval. The data directory must be empty or belong to this replica
+    /// keys, and lags by about archive_interval. The data directory must be empty or belong to this replica
     #[arg(long, value_name = "URL", conflicts_with_all = ["member", "join", "archive"])]
     follow: Option<String>,
     /// Start only if the key directory belongs to a cluster member; this guards against a mistyped path

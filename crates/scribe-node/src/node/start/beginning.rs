@@ -94,8 +94,8 @@ fn expect_ledger_key(options: &NodeOptions) -> Result<(), StartError> {
 }
 
 const OTHER_KEYS_HINT: &str = "--key-dir names the directory the ledger was created with: is it mounted? If its keys are lost, \
-                               the ledger can continue under new ones, which verifiers see as a different ledger: scribe repair \
-                               --new-keys";
+                               the ledger can continue under new ones: scribe repair --new-keys --owner-key FILE. Without \
+                               the owner key, verifiers see a different ledger";
 
 /// Whether these keys may sign for this data, by the rule of [`may_sign`]. All of the log must be applied. `false`
 /// means that an operator must first show what was signed.
