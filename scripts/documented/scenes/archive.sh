@@ -1,7 +1,6 @@
 # shellcheck shell=bash disable=SC2016
 # tests/interop/run restores from a real S3 server.
 @replace s3://my-bucket 'file://$PWD/bucket'
-@replace /tmp/drill drill
 @replace /backup backup
 @replace 70000 4
 mkdir -p backup bucket/ledger bucket/ledger-2
@@ -16,7 +15,6 @@ scribe get a --server http://127.0.0.1:8005
 @prints 3
 scribe checkpoint >newest.txt
 stop
-@type 'scribe repair --check'
 @type 'scribe archive copy'
 mv scribe-keys backup
 rm -r scribe-data backup/scribe-keys/last-signed

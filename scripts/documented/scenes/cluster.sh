@@ -1,5 +1,5 @@
-# shellcheck shell=bash disable=SC2016,SC2034,SC2094
-addresses 10.0.0.1 10.0.0.4 10.0.0.5 10.0.0.6 10.0.0.9 10.1.0.1 10.1.0.2 10.1.0.3
+# shellcheck shell=bash disable=SC2016,SC2034,SC2046,SC2094
+addresses 10.0.0.1 10.0.0.2 10.0.0.3 10.0.0.4 10.0.0.5 10.0.0.6 10.0.0.9 10.1.0.1 10.1.0.2 10.1.0.3
 # Each machine is a directory, whose scribe.toml has its addresses.
 machine() {
   mkdir -p "$HOME/$1" && cd "$HOME/$1" && printf 'http_addr = "127.0.0.%s:8001"\nraft_addr = "10.0.0.%s:9001"\n' "$1" "$1" >scribe.toml
@@ -44,3 +44,22 @@ scribe put a 2
 stop
 unset SCRIBE_SERVER
 @type --stale
+# The load balancer gets a new cluster, with TLS and a token. Writes continue when a node is killed.
+kill $(jobs -p)
+wait
+mkdir "$HOME/balanced" && cd "$HOME/balanced" || exit
+scribe cluster init --out . --node 1=10.0.0.1:9001,10.0.0.1:8001 --node 2=10.0.0.2:9001,10.0.0.2:8001 --node 3=10.0.0.3:9001,10.0.0.3:8001
+for n in 1 2 3; do
+  env -C "node-$n" scribe serve --member --key-dir keys --raft-addr "10.0.0.$n:9001" --http-addr "10.0.0.$n:8001" --http-tls-cert auto &>"node-$n.log" &
+done
+third=$!
+scribe cluster status --wait 2m --server unix:node-1/keys/operator.sock
+scribe access add shop --write-all --key-dir node-1/keys >shop.token
+cat node-*/keys/http-ca.pem >scribe-ca.pem
+openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=localhost -addext subjectAltName=DNS:localhost \
+  -addext basicConstraints=CA:FALSE -keyout balancer.pem.key -out balancer.pem
+@save redispatch haproxy.cfg
+haproxy -db -f haproxy.cfg &>haproxy.log &
+eventually curl -f --cacert balancer.pem https://localhost:8443/health/ready
+kill -9 "$third"
+scribe put a 1 --server https://localhost:8443 --cacert balancer.pem --token-file shop.token
