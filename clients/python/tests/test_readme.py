@@ -1,4 +1,4 @@
-"""The README's examples, as they stand."""
+"""The examples of the README and of the manual's tutorial, as they stand."""
 
 from __future__ import annotations
 
@@ -33,8 +33,8 @@ def test_readme(node: Node, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cap
     assert "erased on request T-17" in shown and "1 ('unproved',)\n{'refund': 1}\n" in shown
 
 
-def test_first_lines_of_the_project(node, tmp_path, monkeypatch, capsys):
+def test_the_program_of_the_tutorial(node, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    [block] = re.findall(r"```python\n(.*?)```", (README.parents[2] / "README.md").read_text("utf-8"), re.S)
+    [block] = re.findall(r"```python\n(.*?)```", (README.parents[2] / "docs/tutorial.md").read_text("utf-8"), re.S)
     exec(block.replace("http://127.0.0.1:8001", node.url), {})
     assert capsys.readouterr().out == '{"eur":40}\n'

@@ -21,7 +21,6 @@ python shop.py log 1042
 @save 'def deliver' 3.sample
 @save 'def audit_page' 4.sample
 @save 'def link' 5.sample
-@save 'def node' 6.sample
 python - <<'PYTHON'
 from pathlib import Path
 example = "".join(path.read_text() for path in [*Path().glob("*.py"), Path("access.toml")])

@@ -9,5 +9,4 @@ echo 'events, cursor = audit_page(); assert len(events) == 2 and not (cursor and
 @save 'def delete_order' delete.py
 echo 'delete_order(7, ledger.get("orders/7").index, "ann", "request-1"); ledger.put("orders/7", "back")' >>delete.py
 cat first.py transfer.py events.py paging.py delete.py | python3
-@type order-7.proof
 @type --proved
