@@ -2,8 +2,8 @@
 
 use std::ops::Deref;
 
-pub use scribe_proof::erasure::IncludedErasure;
 use scribe_proof::erasure::{Action, Ground};
+pub use scribe_proof::included_erasure::IncludedErasure;
 use scribe_proof::{Entry, Included};
 
 /// A put that is in the ledger, and the entry that erases its value. Both are verified.

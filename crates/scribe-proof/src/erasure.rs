@@ -11,7 +11,6 @@ use core::fmt;
 use crate::index::{LeafIndex, TreeSize};
 use crate::leaf::{Cursor, KEY_LENGTH_MAX, Leaf, LeafError, LeafKind, SystemKind, push_prefixed};
 use crate::readable::show_key;
-use crate::receipt::{Entry, Included, Receipt};
 
 /// Longest reference, in bytes.
 pub const REFERENCE_LENGTH_MAX: usize = 64;
@@ -412,41 +411,6 @@ impl Erasure {
     /// Whether it reports the erasure at `index` as carried out.
     pub fn reports_done(&self, index: LeafIndex) -> bool {
         matches!(self.action, Action::Done { below, .. } if below.contains(index))
-    }
-}
-
-/// An erasure entry that is in the ledger.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct IncludedErasure {
-    /// Its entry, with the checkpoint it was verified against.
-    pub entry: Included<Entry>,
-    /// What the entry says.
-    pub erasure: Erasure,
-    /// Keep it: it proves the same to anyone, offline.
-    pub receipt: Receipt,
-}
-
-impl IncludedErasure {
-    /// Reads `entry`, which [`Receipt::verify`] made from `receipt`.
-    ///
-    /// # Errors
-    /// It is no erasure entry, or breaks a rule of the format.
-    pub fn new(entry: Included<Entry>, receipt: Receipt) -> Result<IncludedErasure, ErasureError> {
-        if entry.system_kind != Some(SystemKind::Erasure) {
-            return Err(ErasureError::OtherKind);
-        }
-        let erasure = Erasure::parse(&entry.key, &entry.body)?;
-        erasure.check_at(entry.index())?;
-        Ok(IncludedErasure { entry, erasure, receipt })
-    }
-
-    /// Whether it erases the value of this entry of the same ledger.
-    #[must_use]
-    pub fn covers(&self, entry: &Included<Entry>) -> bool {
-        entry.kind == LeafKind::Put
-            && entry.origin() == self.entry.origin()
-            && self.erasure.covers_put(&entry.key, entry.index())
     }
 }
 

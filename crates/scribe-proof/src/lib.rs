@@ -112,6 +112,8 @@ pub mod field_index;
 #[doc(hidden)]
 pub mod hash;
 #[doc(hidden)]
+pub mod included_erasure;
+#[doc(hidden)]
 pub mod inclusion;
 #[doc(hidden)]
 pub mod index;

@@ -12,8 +12,9 @@ use core::ops::RangeInclusive;
 
 use self::line::{FORMAT, OrderNote};
 pub use self::line::{OrderFileEnd, format_of, listed_receipt};
-use crate::erasure::{Action, ErasureError, Ground, InArchive, IncludedErasure, Keys};
+use crate::erasure::{Action, ErasureError, Ground, InArchive, Keys};
 use crate::field::show_time;
+use crate::included_erasure::IncludedErasure;
 use crate::query::counted;
 use crate::{
     LeafIndex, PolicyError, PolicyReport, Receipt, ReceiptError, SignedCheckpoint, Trust, readable,

@@ -1,6 +1,7 @@
 //! Reads the file of an erasure order, or a list of erasures' receipts, and tells the page what it says.
 
-use scribe_proof::erasure::{Action, Erasure, ErasureError, InArchive, IncludedErasure};
+use scribe_proof::erasure::{Action, Erasure, ErasureError, InArchive};
+use scribe_proof::included_erasure::IncludedErasure;
 use scribe_proof::order_file::{
     OrderFileError, OrderVerdict, OrderVerifier, format_of, listed_receipt,
 };

@@ -115,8 +115,9 @@ fn four_logs_form_one_conclusive_file_in_the_order_of_their_times() {
     }
     let table = fs::read_to_string(node.path("b")).unwrap();
     assert!(
-        table.starts_with("index,key,kind,event_time,ledger_time,author,who,what,object,value")
-            && table.contains(",ann,'=login(),")
+        table.starts_with(
+            "\u{feff}index,key,kind,event_time,ledger_time,author,who,what,object,value"
+        ) && table.contains(",ann,'=login(),")
     );
     expect(
         &node,

@@ -544,8 +544,15 @@ async fn survivor_exports_its_whole_log_and_can_still_rejoin() {
     let (code, lines, said) = cluster.run(&[&export[..], &["--stale"]].concat());
     assert!(code == 0 && lines.contains("paid-7732") && said.contains("highest term"), "{said}");
     assert!(said.contains("not compared with an archive"), "{said}");
-    let (code, _, said) =
-        cluster.run(&["repair", "--new-keys", "--data-dir", &data, "--key-dir", "new-keys"]);
+    let (code, _, said) = cluster.run(&[
+        "repair",
+        "--new-keys",
+        "--yes",
+        "--data-dir",
+        &data,
+        "--key-dir",
+        "new-keys",
+    ]);
     assert!(code == 1 && said.contains("a node without peers"), "{said}");
     cluster.nodes.values_mut().for_each(|node| node.start(&[]));
     cluster.all_ready().await;

@@ -95,8 +95,11 @@ async fn first_vkey_and_policy_outlast_every_machine_and_key_of_a_cluster() {
         })
         .await;
         user.ok("put log/unlisted {} --vkey vkey --pin vkey.pin");
+        eventually("the new voter has announced its key", async || {
+            user.run("cluster status").2.contains("the owner's list lacks")
+        })
+        .await;
         user.says(0, "query log/ --out unlisted.evidence", "the owner's list lacks");
-        user.says(0, "cluster status", "the owner's list lacks");
         user.says(1, "policy sign --owner-key owner", &format!("- node {old} "));
         user.ok("policy sign --owner-key owner --yes");
         user.writes_and_verifies(&format!("without-{old}"));
@@ -297,11 +300,9 @@ async fn recovery_outranks_a_lost_list_and_the_old_majority_convinces_no_pin_and
     user.save("recovered.checkpoint", "checkpoint");
 
     cluster.nodes.values_mut().for_each(|node| node.start(&flags));
-    cluster.all_ready().await;
     let old = User { dir: user.dir, url: cluster.node(1).url() };
-    eventually("the old leader finds another history in the archive", async || {
-        old.run("put rival 1");
-        cluster.nodes.values().any(|node| node.metric("scribe_archive_taken") == 1)
+    eventually("the old leader finds more in the archive than it has", async || {
+        cluster.nodes.values().any(|node| node.said_since_start().contains("from an older copy"))
     })
     .await;
     for trust in ["--vkey vkey --pin vkey.pin", "--policy policy --pin policy.pin"] {

@@ -26,6 +26,7 @@ const EXCUSED: &[(&str, &str)] = &[
     ("GET /v1/keys/{key}/receipt Scribe-Witnessed", WITNESSED),
     ("POST /v1/receipts Scribe-Witnessed", WITNESSED),
     ("GET /v1/erasures/{index}/receipt Scribe-Witnessed", WITNESSED),
+    ("GET /v1/answer Scribe-Witnessed", WITNESSED),
     ("GET /v1/answer ?cursor", "it needs 1,000 matches; /v1/find has the same cursor"),
     ("GET /v1/find ?unsearched", "it reads an index as a search does, under a reserved tag"),
     ("GET /v1/query ?zone", ZONE),
