@@ -121,7 +121,6 @@ async fn first_vkey_and_policy_outlast_every_machine_and_key_of_a_cluster() {
     user.says(1, &format!("{repair} --new-keys --owner-key owner"), "empty --key-dir");
     fs::rename(&keys, user.dir.join("stolen")).unwrap();
     user.says(1, &format!("{repair} --new-keys"), "add --owner-key");
-    fs::remove_dir_all(&keys).unwrap();
     user.says(1, &format!("{repair} --new-keys --owner-key stolen/ledger.key"), "does not sign");
     for _repeated in 0..2 {
         user.ok(&format!("{repair} --new-keys --owner-key owner"));

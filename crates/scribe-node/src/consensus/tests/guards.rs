@@ -419,14 +419,7 @@ async fn older_response_confirms_no_read_in_the_name_of_a_later_append() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     commit_voters(&store, &[(2, &address)]).await;
-    // On a slow machine, a heartbeat would fail meanwhile, and the appends that are held would be sent again as one.
-    let options = ConsensusOptions {
-        heartbeat_interval_ms: 200_000,
-        election_timeout_min_ms: 600_000,
-        election_timeout_max_ms: 1_200_000,
-        ..ConsensusOptions::default()
-    };
-    let node = ConsensusNode::over_store(1, store.clone(), options, transport()).await.unwrap();
+    let node = start(&store, transport()).await;
     node.raft.trigger().elect(false).await.unwrap();
     loop {
         let append = next_append(&mut appends).await;
