@@ -421,11 +421,17 @@ async fn older_response_confirms_no_read_in_the_name_of_a_later_append() {
     commit_voters(&store, &[(2, &address)]).await;
     let node = start(&store, transport()).await;
     node.raft.trigger().elect(false).await.unwrap();
-    loop {
-        let append = next_append(&mut appends).await;
-        append.release.send(()).unwrap();
-        if append.request.leader_commit == id(1, 1) {
-            break;
+    // The first append of a stream travels alone, and the lasting stream may begin only after the first commit.
+    for index in [1, 2] {
+        if index == 2 {
+            drop(node.propose(Proposal::Roll, 1).await);
+        }
+        loop {
+            let append = next_append(&mut appends).await;
+            append.release.send(()).unwrap();
+            if append.request.leader_commit == id(1, index) {
+                break;
+            }
         }
     }
 
@@ -444,7 +450,7 @@ async fn older_response_confirms_no_read_in_the_name_of_a_later_append() {
     // The commit of the first is sent in a third append, which ends with the same log ID as the second.
     in_flight.remove(0).release.send(()).unwrap();
     let third = next_append(&mut appends).await;
-    assert_eq!((third.request.prev_log_id, third.request.entries.len()), (id(1, 3), 0));
+    assert_eq!((third.request.prev_log_id, third.request.entries.len()), (id(1, 4), 0));
     in_flight.remove(0).release.send(()).unwrap();
     assert!(matches!(proposals[1].result().await, ProposalResult::Applied(_)));
     node.raft.with_raft_state(|_| ()).await.unwrap();
