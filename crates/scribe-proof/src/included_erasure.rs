@@ -20,7 +20,7 @@ impl IncludedErasure {
     /// Reads `entry`, which [`Receipt::verify`] made from `receipt`.
     ///
     /// # Errors
-    /// It is no erasure entry, or breaks a rule of the format.
+    /// The entry is not an erasure entry, or is malformed.
     pub fn new(entry: Included<Entry>, receipt: Receipt) -> Result<IncludedErasure, ErasureError> {
         if entry.system_kind != Some(SystemKind::Erasure) {
             return Err(ErasureError::OtherKind);

@@ -100,6 +100,7 @@ async fn first_vkey_and_policy_outlast_every_machine_and_key_of_a_cluster() {
         })
         .await;
         user.says(0, "query log/ --out unlisted.evidence", "the owner's list lacks");
+        user.says(0, "cluster status", "the owner's list lacks");
         user.says(1, "policy sign --owner-key owner", &format!("- node {old} "));
         user.ok("policy sign --owner-key owner --yes");
         user.writes_and_verifies(&format!("without-{old}"));
@@ -304,6 +305,8 @@ async fn recovery_outranks_a_lost_list_and_the_old_majority_convinces_no_pin_and
         cluster.nodes.values().any(|node| node.said_since_start().contains("from an older copy"))
     })
     .await;
+    let rival = Client::builder(&old.url).retry(impatient()).build().unwrap();
+    rival.put("rival", "1").send().await.unwrap_err();
     for trust in ["--vkey vkey --pin vkey.pin", "--policy policy --pin policy.pin"] {
         assert_ne!(old.run(&format!("get kept --proved {trust}")).0, 0);
     }

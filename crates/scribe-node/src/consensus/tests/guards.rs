@@ -421,19 +421,17 @@ async fn older_response_confirms_no_read_in_the_name_of_a_later_append() {
     commit_voters(&store, &[(2, &address)]).await;
     let node = start(&store, transport()).await;
     node.raft.trigger().elect(false).await.unwrap();
+    let mut respond_until_committed = async |index| loop {
+        let append = next_append(&mut appends).await;
+        append.release.send(()).unwrap();
+        if append.request.leader_commit == id(1, index) {
+            break;
+        }
+    };
+    respond_until_committed(1).await;
     // The first append of a stream travels alone, and the lasting stream may begin only after the first commit.
-    for index in [1, 2] {
-        if index == 2 {
-            drop(node.propose(Proposal::Roll, 1).await);
-        }
-        loop {
-            let append = next_append(&mut appends).await;
-            append.release.send(()).unwrap();
-            if append.request.leader_commit == id(1, index) {
-                break;
-            }
-        }
-    }
+    drop(node.propose(Proposal::Roll, 1).await);
+    respond_until_committed(2).await;
 
     // Two appends are in flight when the read begins.
     let mut in_flight = Vec::new();
