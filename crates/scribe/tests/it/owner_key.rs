@@ -218,6 +218,10 @@ async fn after_a_total_loss_verifiers_go_on_from_what_was_archived() {
     fs::copy(&archived[0], user.dir.join("vkey.pin")).unwrap();
     // The witness has followed the list without any change of its settings.
     user.writes_and_verifies("after");
+    for trust in ["--vkey vkey", "--policy policy"] {
+        user.says(0, &format!("verify after.evidence {trust}"), "it was last recovered on 20");
+        assert!(!user.ok(&format!("verify kept.evidence {trust}")).contains("recovered"));
+    }
     user.verifies("kept");
 }
 

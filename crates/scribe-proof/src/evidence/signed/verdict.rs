@@ -13,6 +13,7 @@ use crate::field::show_time;
 use crate::filter::{Field, Role, Rules};
 use crate::query::{FieldCount, Gap, Report, Summary, Tally, counted, grouped, moment};
 use crate::readable::show_key;
+use crate::signer_list::Recovery;
 
 /// What the signers of a whole file state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,6 +37,8 @@ pub struct SignedResult {
     pub signers: SignerCount,
     /// The largest checkpoint. All others are consistent with it.
     pub checkpoint: SignedCheckpoint,
+    /// The latest recovery, as the owner's list in that checkpoint states it.
+    pub recovery: Option<Recovery>,
     /// For the reader to set: fields that are spelled right, although no event of the period may have them, and roles that
     /// some events may lack. Read their names with [`Query::parse_field`](crate::query::Query::parse_field).
     pub may_lack: Vec<Field>,
@@ -124,7 +127,10 @@ impl SignedResult {
         };
         let gaps = reasons.into_iter().map(|(_, reason)| format!("Inconclusive: {reason}."));
         let claim = core::iter::once(format!("{claim}, {}.", self.signers.state()));
-        summary.head.splice(1..1, claim.chain(gaps).chain(self.accepted_gaps()));
+        summary.head.splice(
+            1..1,
+            claim.chain(gaps).chain(self.accepted_gaps()).chain(self.possible_loss()),
+        );
         summary.tail.extend(self.descriptions(summary.table.is_empty()));
         summary.tail.extend(self.remarks());
         summary
@@ -138,6 +144,17 @@ impl SignedResult {
                 counted(self.tally.gaps, "recorded gap")
             )
         })
+    }
+
+    /// "No others" covers only the entries that survived.
+    fn possible_loss(&self) -> Option<String> {
+        let Recovery { serial, size } = self.recovery?;
+        Some(format!(
+            "The ledger's owner states that it was last recovered on {}, from a copy with {} entries. Events that were appended \
+             after that copy are missing, unless they were sent again.",
+            moment(serial.saturating_mul(1_000)),
+            grouped(size.get())
+        ))
     }
 
     fn remarks(&self) -> Vec<String> {

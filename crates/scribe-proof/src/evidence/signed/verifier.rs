@@ -195,8 +195,11 @@ impl Verifier {
             }
             (Some(Line::End), _) => {
                 self.checkpoints.expect_used()?;
-                let statement =
-                    self.checkpoints.largest.as_ref().and_then(|largest| body.statement(largest));
+                let statement = self
+                    .checkpoints
+                    .largest
+                    .as_ref()
+                    .and_then(|largest| body.statement(largest, &self.policy));
                 self.statement = Some(
                     statement.ok_or(Reason::Line("results are missing before the last line"))?,
                 );
@@ -246,7 +249,7 @@ impl Body {
     }
 
     /// `None` if lines are missing.
-    fn statement(&mut self, largest: &SignedCheckpoint) -> Option<Statement> {
+    fn statement(&mut self, largest: &SignedCheckpoint, policy: &Policy) -> Option<Statement> {
         match self {
             Body::Entry { row, .. } => row.take().map(Statement::Entry),
             Body::Query(pages) if !pages.has_all_notes() || pages.expect_whole_page().is_err() => {
@@ -262,6 +265,7 @@ impl Body {
                 listed_by_stream: pages.listed_by_stream.clone(),
                 signers: pages.signers?,
                 checkpoint: largest.clone(),
+                recovery: policy.evaluate(largest).ok().and_then(|report| report.recovery),
                 may_lack: Vec::new(),
                 may_lack_in: Vec::new(),
                 accepted_erasures: 0,
