@@ -22,7 +22,7 @@ use rustls::pki_types::pem::PemObject as _;
 use scribe_client::wire::HexHash;
 
 use crate::cluster::peer::PkiError;
-use crate::cluster::peer::certificates::{fingerprint_of_pem, ia5, serial, valid};
+use crate::cluster::peer::certificates::{fingerprint_of_pem, ia5, new_key, serial, valid};
 use crate::keys::KeyError;
 use crate::keys::{put_private, read_private};
 use crate::limits;
@@ -100,7 +100,7 @@ impl OwnCa {
             PkiError::Malformed { what: "CA of the HTTP API", text: error.to_string() }
         })?;
         let issuer = Issuer::from_ca_cert_der(&ca, ca_key).map_err(malformed)?;
-        let key = KeyPair::generate().map_err(PkiError::from)?;
+        let key = new_key()?;
         let mut params = CertificateParams::default();
         params.distinguished_name = named("scribe node");
         params.subject_alt_names =
@@ -122,7 +122,7 @@ impl OwnCa {
 }
 
 fn make_ca(world: &World) -> Result<(String, String), PkiError> {
-    let key = KeyPair::generate()?;
+    let key = new_key()?;
     let mut params = CertificateParams::default();
     params.distinguished_name = named("scribe node, for its clients");
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));

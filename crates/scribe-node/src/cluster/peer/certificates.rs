@@ -114,13 +114,18 @@ impl PeerName {
     }
 }
 
+/// A key for a certificate. The library's default is P-384, whose handshakes take several times as long.
+pub fn new_key() -> Result<KeyPair, PkiError> {
+    Ok(KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?)
+}
+
 /// The private key of one node. Only its certificate request leaves the node.
 pub struct NodeKey(KeyPair);
 
 impl NodeKey {
     /// A new key.
     pub fn generate() -> Result<NodeKey, PkiError> {
-        Ok(NodeKey(KeyPair::generate()?))
+        Ok(NodeKey(new_key()?))
     }
 
     /// Reads the text that [`NodeKey::secret_pem`] returned.
@@ -158,7 +163,7 @@ pub struct ClusterCa {
 impl ClusterCa {
     /// Makes the CA of a new cluster.
     pub fn create(cluster_id: [u8; 16], world: &World) -> Result<ClusterCa, PkiError> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let mut params = CertificateParams::default();
         let mut name = DistinguishedName::new();
         name.push(DnType::CommonName, format!("scribe cluster {}", Hex(&cluster_id)));
@@ -324,4 +329,13 @@ fn instant(ms: u64) -> Result<OffsetDateTime, PkiError> {
         .ok()
         .and_then(|seconds| OffsetDateTime::from_unix_timestamp(seconds).ok())
         .ok_or(PkiError::Time(ms))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn keys_have_the_curve_that_the_wire_format_names() {
+        let key = super::NodeKey::generate().unwrap();
+        assert_eq!(key.0.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
+    }
 }
