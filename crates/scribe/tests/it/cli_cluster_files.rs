@@ -149,6 +149,23 @@ fn commands_use_https_and_name_certificate_errors() {
     served.stop();
 }
 
+/// Runs `cluster up` until it is ready, stops it, and returns its stdout.
+fn said_until_ready(dir: &std::path::Path, up: &[&str]) -> String {
+    let mut child = command(dir, up).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    let mut said = String::new();
+    for line in BufReader::new(child.stdout.take().unwrap()).lines() {
+        let line = line.unwrap();
+        said.push_str(&line);
+        said.push('\n');
+        if line == "cluster is ready" {
+            break;
+        }
+    }
+    signal(child.id(), "TERM");
+    assert_eq!(child.wait().unwrap().code(), Some(0), "{said}");
+    said
+}
+
 #[test]
 fn cluster_up_serves_https() {
     let certificates = Certificates::generate();
@@ -164,19 +181,7 @@ fn cluster_up_serves_https() {
     assert!(stderr.contains("hint: --cacert FILE"), "{stderr}");
 
     let up = [&["cluster", "up", "--cacert", "ca.pem"][..], &settings].concat();
-    let mut child =
-        command(dir.path(), &up).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-    let mut said = String::new();
-    for line in BufReader::new(child.stdout.take().unwrap()).lines() {
-        let line = line.unwrap();
-        said.push_str(&line);
-        said.push('\n');
-        if line == "cluster is ready" {
-            break;
-        }
-    }
-    signal(child.id(), "TERM");
-    assert_eq!(child.wait().unwrap().code(), Some(0), "{said}");
+    let said = said_until_ready(dir.path(), &up);
     assert!(said.contains("  http https://127.0.0.1:"), "{said}");
     assert!(
         said.contains(
@@ -184,6 +189,15 @@ fn cluster_up_serves_https() {
         ),
         "{said}"
     );
+}
+
+#[test]
+fn cluster_up_starts_nodes_that_make_their_own_certificates() {
+    let dir = tempfile::tempdir().unwrap();
+    let up = ["cluster", "up", "--nodes", "1", "--any-port", "--", "--http-tls-cert", "auto"];
+    let said = said_until_ready(dir.path(), &up);
+    let cacert = said.split(' ').skip_while(|word| *word != "--cacert").nth(1).unwrap();
+    assert!(dir.path().join(cacert).exists() && said.contains("hello https://"), "{said}");
 }
 
 #[test]

@@ -9,6 +9,7 @@ use clap::FromArgMatches as _;
 use scribe_client::wire::LedgerInfo;
 use scribe_client::{Client, Error, TransportError};
 use scribe_http::http::server::operators::SOCKET_FILE;
+use scribe_http::http::server::own_ca::CA_FILE;
 use scribe_node::consensus::{NodeId, PeerAddress};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -18,7 +19,7 @@ use super::seeds::{self, Members};
 use crate::cli::args::{SettingArgs, TrustArgs, socket_client};
 use crate::cli::common::serving::node::scheme;
 use crate::cli::common::serving::signals::stop_signal;
-use crate::cli::output::{Failure, print_raw, say};
+use crate::cli::output::{Failure, print_raw, say, shell_word};
 use crate::cli::settings::Config;
 use crate::cluster::files;
 use crate::world::World;
@@ -97,15 +98,7 @@ pub(crate) async fn run(arguments: Arguments, program: &clap::Command) -> Result
         say(format_args!("warning: {warning}"));
     }
     let (sender, ended) = mpsc::unbounded_channel();
-    let mut cluster = Running {
-        members: BTreeMap::new(),
-        nodes: BTreeMap::new(),
-        curl: match &arguments.trust.cacert {
-            Some(path) => format!("curl --cacert {}", seeds::shell(&[path.display().to_string()])),
-            None => "curl".to_owned(),
-        },
-        ended,
-    };
+    let mut cluster = Running { members: BTreeMap::new(), nodes: BTreeMap::new(), ended };
     let mut all_flags = Vec::new();
     for (id, address) in members {
         let mut flags = seeds::flags(&seeds::node_dir(&arguments.data_dir, id), &address);
@@ -113,10 +106,16 @@ pub(crate) async fn run(arguments: Arguments, program: &clap::Command) -> Result
         flags.extend(["--join=", "--raft-listen=", "--http-advertise-addr="].map(str::to_owned));
         flags.extend(arguments.settings.iter().cloned());
         // Parsed here first, so that a mistake is reported once, before any node runs.
-        let url = format!("{}://{}", scheme(&config_of(program, &flags)?), address.http_addr);
-        let client = arguments.trust.client(&url)?;
-        let socket = seeds::key_dir(&arguments.data_dir, id).join(SOCKET_FILE);
-        cluster.members.insert(id, Member { address, client, socket });
+        let config = config_of(program, &flags)?;
+        let url = format!("{}://{}", scheme(&config), address.http_addr);
+        let key_dir = seeds::key_dir(&arguments.data_dir, id);
+        let socket = key_dir.join(SOCKET_FILE);
+        // A node makes its own CA when it starts, so no client can have it yet.
+        let (client, cacert) = match config.http_tls_auto {
+            true => (socket_client(&socket)?, Some(key_dir.join(CA_FILE))),
+            false => (arguments.trust.client(&url)?, arguments.trust.cacert.clone()),
+        };
+        cluster.members.insert(id, Member { address, url, cacert, client, socket });
         all_flags.push((id, flags));
     }
     for (id, flags) in all_flags {
@@ -241,6 +240,9 @@ async fn facts(ready: &[PathBuf]) -> Result<Option<LedgerInfo>, Failure> {
 
 struct Member {
     address: PeerAddress,
+    url: String,
+    /// The file that vouches for its certificate, unless the system's CAs do.
+    cacert: Option<PathBuf>,
     client: Client,
     /// The operator's socket, which answers also when authentication is enabled.
     socket: PathBuf,
@@ -248,8 +250,6 @@ struct Member {
 
 struct Running {
     members: BTreeMap<NodeId, Member>,
-    /// `curl` with the flags that it needs to reach a node.
-    curl: String,
     nodes: BTreeMap<NodeId, Node>,
     ended: mpsc::UnboundedReceiver<Ended>,
 }
@@ -333,12 +333,10 @@ impl Running {
     fn announce(&self, ledger: &LedgerInfo) {
         let mut text = String::new();
         for (id, node) in &self.nodes {
-            let Member { address, client, .. } = &self.members[id];
+            let Member { address, url, .. } = &self.members[id];
             text.push_str(&format!(
-                "node {id}  http {}  raft {}  pid {}\n",
-                client.url(),
-                address.raft_addr,
-                node.pid
+                "node {id}  http {url}  raft {}  pid {}\n",
+                address.raft_addr, node.pid
             ));
         }
         let some = self.nodes.keys().next().and_then(|id| self.members.get(id));
@@ -347,8 +345,11 @@ impl Running {
              cluster is ready\n",
             ledger.origin,
             ledger.vkey().map_or("", String::as_str),
-            self.curl,
-            some.map_or("", |member| member.client.url()),
+            match some.and_then(|member| member.cacert.as_ref()) {
+                Some(path) => format!("curl --cacert {}", shell_word(path.display())),
+                None => "curl".to_owned(),
+            },
+            some.map_or("", |member| &member.url),
         ));
         // A closed stdout does not stop the nodes.
         if let Err(failure) = print_raw(text) {
