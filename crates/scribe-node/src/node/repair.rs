@@ -16,7 +16,7 @@ use super::archiving::evicted_to;
 use super::options::{NodeOptions, StartError};
 use super::restore::erasures::awaits_erasures;
 use super::restore::listed::pause_retention;
-use super::restore::{RESTORED_FILE, leave_peers};
+use super::restore::{RESTORED_FILE, leave_peers, refuse_unfinished};
 use super::start::beginning::{check_keys, expect_no_stranger, take_over};
 use super::start::opening::{OpenStore, log_options, open_stopped};
 use super::start::restriction::Restriction;
@@ -151,6 +151,7 @@ pub fn recover(
     options: &NodeOptions,
     owners: &[SigningKey],
 ) -> Result<(RepairOutcome, TreeSize, bool), StartError> {
+    expect_finished_restore(options)?;
     let origin = owners.first().map(|key| key.name().to_owned()).or(options.origin.clone());
     let options = &NodeOptions { origin, ..options.clone() };
     if !owners.is_empty() {
@@ -183,6 +184,11 @@ pub fn recover(
         owners.first().map_or(keys.ledger.first(), SigningKey::verifier_key)
     );
     Ok((RepairOutcome { summary, damage: Vec::new() }, size, is_paused))
+}
+
+/// Keys must not take over the entries that an interrupted restore happens to have fetched.
+fn expect_finished_restore(options: &NodeOptions) -> Result<(), StartError> {
+    if is_unfinished_restore(&options.data_dir) { refuse_unfinished(options) } else { Ok(()) }
 }
 
 /// Checked before the data change. Keys that have signed may be stolen, and their ledger has not lost anything.
@@ -261,6 +267,7 @@ pub fn trust_checkpoint(
     options: &NodeOptions,
     trusted: Trusted<'_>,
 ) -> Result<RepairOutcome, TrustError> {
+    expect_finished_restore(options)?;
     let refused = |text: String| TrustError::Refused(text);
     let Some(Opened { store, keys, _lock }) = open(options, false)? else {
         if trusted == Trusted::Nothing {

@@ -17,10 +17,13 @@ mod later;
 pub mod listed;
 pub mod owed;
 mod placement;
+mod revocations;
 
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 
+use scribe_client::wire::AccessChange;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 
@@ -73,12 +76,12 @@ pub struct Restored {
     pub newest_ms: u64,
     /// Id of the new node.
     pub node_id: NodeId,
-    /// Names of those who have permissions by the last access entry.
+    /// Names of the principals that the ledger has after its first start.
     pub principals: Vec<String>,
 }
 
 /// Restores a ledger into the data directory of `options`. An interrupted restore goes on where it stopped. `progress` gets
-/// the bytes done and the bytes in all. Also says which erasures and holds the first start will append.
+/// the bytes done and the bytes in all. Also says which erasures, holds and revocations the first start will append.
 ///
 /// The ledger is known to have signed `signed` entries: if fewer are restored, only new keys may sign. The sealed segments are
 /// copied to `new_archive`, where the ledger is to go on under new keys.
@@ -127,31 +130,31 @@ pub async fn restore(
         .await?;
         let end = on_disk(&store, move |store| finish(store, address)).await?;
         // Also without a cut: a ledger that is alive may have erased more since its pieces were listed.
-        let later = match cut || !on_disk(&store, erasures::uncovered_marks).await?.is_empty() {
+        let mut later = match cut || !on_disk(&store, erasures::uncovered_marks).await?.is_empty() {
             true => later::find(&store, bucket, &cursor, &mut progress).await?,
             false => later::Later::default(),
         };
+        let rules = CurrentRules::new(store.clone()).get().await;
+        let rules = rules.context("read the access rules in", data_dir)?;
+        let (access, own) = (std::mem::take(&mut later.access), Arc::clone(&rules));
+        let revoked = on_disk(&store, move |store| revocations::keep(store, &access, &own)).await?;
         let carried = on_disk(&store, |store| erasures::keep(store, later)).await?;
+        let carried = Carried { revocations: revoked.count(), ..carried };
+        let is_kept = |id: u64| !revoked.changes.contains(&AccessChange::Remove { id });
+        let principals = rules.principals().iter().filter(|(id, _)| is_kept(**id));
+        let principals = principals.map(|(_, principal)| principal.name.clone()).collect();
         // The old archive would not keep the old nodes from going on.
         let cut = cut || new_archive.is_some();
-        let rules = CurrentRules::new(store.clone()).get().await;
-        Ok::<_, RestoreError>((
-            cut,
-            end,
-            carried,
-            rules.context("read the access rules in", data_dir)?,
-        ))
+        Ok::<_, RestoreError>((cut, end, carried, principals))
     };
     let filled = filled.await;
     close(&store).await?;
-    let (cut, End { size, root, newest_ms, node_id, term }, carried, rules) = filled?;
+    let (cut, End { size, root, newest_ms, node_id, term }, carried, principals) = filled?;
     let restriction = if cut || size < signed { Restriction::Cut } else { Restriction::Untrusted };
     restriction.store(data_dir, None)?;
     // Crash here: the directory is of no node. The next restore fetches the end again.
     give_to(&RealDisk, data_dir, node_id, Vote { term, node_id, committed: true })?;
     mark(data_dir, &format!("{}{node_id}\n", if cut { CUT } else { BEGINS }))?;
-    let principals =
-        rules.to_wire().principals.into_iter().map(|known| known.principal.name).collect();
     Ok((
         Restored { origin: owner.origin, size, cut, root, newest_ms, node_id, principals },
         carried,

@@ -18,5 +18,6 @@ pub mod jwt;
 pub mod not_allowed;
 pub mod rate;
 pub mod reach;
+pub mod revocations;
 pub mod rules;
 pub mod sign_in;

@@ -30,8 +30,8 @@ use crate::world::disk::real::RealDisk;
 /// Restores into an empty data directory, checking every byte, and creates a new standalone node that other nodes can
 /// then join. To resume an interrupted restore, rerun the command. The archive is not modified.
 ///
-/// With --at, the command also reads the rest of the archive, and the node reapplies the erasures and holds found there
-/// when it first starts. Until then, the directory may contain erased values, so do not copy it before that start.
+/// With --at, the command also reads the rest of the archive, and the node reapplies the erasures, holds and revocations
+/// found there when it first starts. Until then, the directory may contain erased values, so do not copy it before that start.
 ///
 /// Restore the key directory from a separate backup. The node signs nothing until you pass --trust-checkpoint with the
 /// largest checkpoint that any client has, because that checkpoint may cover entries that were never archived. Without
@@ -84,6 +84,7 @@ struct Shown {
     /// What the first start appends again.
     later_erasures: usize,
     later_holds: usize,
+    later_revocations: usize,
     /// Later rules, ends, guards, permissions and requests that an operator must repeat.
     not_repeated: Vec<u64>,
     /// Entries whose value is gone without an erasure.
@@ -260,6 +261,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         needs_new_keys,
         later_erasures: carried.erasures,
         later_holds: carried.holds,
+        later_revocations: carried.revocations,
         not_repeated: carried.not_repeated.iter().map(|(index, _)| index.get()).collect(),
         lost: carried.lost.iter().map(|index| index.get()).collect(),
         unread_objects: carried.unread,
@@ -381,10 +383,14 @@ fn describe(restored: &Restored, carried: &Carried) -> String {
             carried.erasures, carried.holds
         );
     }
+    if carried.revocations > 0 {
+        text += "\nthe archive has later revocations of access: the first start repeats them, but no later grants, so check \
+                 `scribe access list`";
+    }
     if !restored.principals.is_empty() {
         text += &format!(
-            "\naccess rules are those of the last entry, and these principals have access: {}\n\
-             if you have revoked one of them since, revoke it again; the same goes for issuers and identities",
+            "\nthese principals have access: {}\n\
+             if the archive may lack a recent revocation of a token, an identity or a permission, repeat it",
             restored.principals.join(", ")
         );
     }

@@ -294,6 +294,50 @@ fn new_keys_stop_retention_and_an_older_list_undoes_nothing_that_the_archive_kno
 }
 
 #[test]
+fn a_restore_to_a_point_repeats_later_revocations_but_no_grants() {
+    let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [old, new] = directories.each_ref().map(|it| format!("file://{}", it.path().display()));
+    let serve = |home, url: &str| {
+        Served::start_with(home, ".", &["serve", "--http-addr", "127.0.0.1:0", "--archive", url])
+    };
+    let node = serve(tempfile::tempdir().unwrap(), &old);
+    let token = |line: &str| node.ok(&line.split(' ').collect::<Vec<_>>()).trim().to_owned();
+    let kept = token("access add shop --read a/ --write a/ --keep-open");
+    let leaked = token("access token shop");
+    let removed = token("access add old --read-all --keep-open");
+    let size = index_of(&node, "put a/1 x").as_u64().unwrap() + 1;
+    for line in [&format!("revoke {leaked}"), "revoke old", "change shop --read-all", "close"] {
+        run(&node, 0, &format!("access {line}"));
+    }
+    let later = token("access token shop");
+    run(&node, 0, "put z z --wait archived --server unix:scribe-keys/operator.sock");
+
+    let home = tempfile::tempdir().unwrap();
+    let said = offline(home.path(), 0, &format!("restore {old} --at {size}"));
+    assert!(said.contains("later revocations") && said.contains("have access: shop\n"), "{said}");
+    offline(home.path(), 0, "repair --new-keys");
+    // A start that crashes before it removes the file must not fail the next one.
+    let file = home.path().join("scribe-data/RESTORED-ACCESS");
+    let entries = fs::read(&file).unwrap();
+    let home = serve(home, &new).stop();
+    assert!(!file.exists());
+    fs::write(&file, entries).unwrap();
+    let copy = serve(home, &new);
+    let is_allowed = |token: &str, line: &[&str]| {
+        let mut asking = command(&copy.path("."), line);
+        let (code, _, said) =
+            outcome(asking.args(["--server", &copy.url]).env("SCRIBE_TOKEN", token));
+        assert!(code == 0 || said.contains("token") || said.contains("may not"), "{said}");
+        code == 0
+    };
+    assert!(is_allowed(&kept, &["get", "a/1"]));
+    assert!(!is_allowed(&kept, &["get", "z"]) && !is_allowed(&kept, &["put", "a/2", "x"]));
+    for token in [&leaked, &removed, &later, ""] {
+        assert!(!is_allowed(token, &["get", "a/1"]), "{token}");
+    }
+}
+
+#[test]
 fn the_audit_of_a_restore_that_awaits_its_erasures_reports_no_loss() {
     let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let [old, new] = directories.each_ref().map(|it| format!("file://{}", it.path().display()));

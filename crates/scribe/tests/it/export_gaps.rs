@@ -60,7 +60,9 @@ async fn entries_around_a_lost_object_are_exported_and_imported() {
     // A restore stops at the gap. What it leaves has no damage, and must not pass a drill.
     let drill = ["--data-dir", "drill", "--key-dir", "drill-keys"];
     assert_eq!(new.run(&[&["restore", &url_of(directory.path())], &drill[..]].concat()).0, 3);
-    for check in [&["repair", "--check", "--data-dir", "drill"][..], &["audit", "drill"]] {
+    let new_keys = [&["repair", "--new-keys"], &drill[..]].concat();
+    for check in [&["repair", "--check", "--data-dir", "drill"][..], &["audit", "drill"], &new_keys]
+    {
         let (code, _, said) = new.run(check);
         assert!(code != 0 && said.contains("is not finished"), "{said}");
     }

@@ -203,8 +203,12 @@ pub fn go_on(life: &mut Life<'_>, n: usize, mut way: Way) -> Done {
     life.nodes[n].role = Role::Voter;
     let view = life.view(n)?;
     let kept = life.chronicle.continued(&view.leaves, way.promised)?;
-    // Access rules are those of the last entry.
-    life.closed_at = life.closed_at.filter(|at| *at <= kept);
+    // A ledger that was closed later is closed again, if the archive has that entry.
+    if life.closed_at.is_some_and(|at| at > kept) {
+        let read = |life: &mut Life<'_>| Ok(life.nodes[n].get("/v1/access").json());
+        let rules = life.until("the access rules are read", read)?;
+        life.closed_at = rules["epoch"].as_u64().filter(|_| rules["closed"] == true);
+    }
     life.revoked.retain(|(at, _)| *at <= kept);
     if way.cut && life.past.contains(&State::Restored) {
         life.past.insert(State::Cut);

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use scribe_node::node::repair::{TrustError, Trusted, recover, trust_checkpoint};
-use scribe_node::node::restore::{RestoreError, Restored, Until, restore};
+use scribe_node::node::restore::{Carried, RestoreError, Restored, Until, restore};
 use scribe_node::node::{Node, NodeOptions, Published, Writer};
 use scribe_oracle::{NodeId, NodeState};
 use scribe_proof::index::{LeafIndex, TreeSize};
@@ -152,8 +152,8 @@ impl Restorer {
     }
 
     /// Repeats the restore until it succeeds. If it names the size that is whole, the next one asks for that size.
-    /// Also returns how many erasures the restore has found after its entries.
-    async fn fetch(&self, machine: u64) -> Result<(Restored, usize), String> {
+    /// Also returns what the restore has found after its entries.
+    async fn fetch(&self, machine: u64) -> Result<(Restored, Carried), String> {
         let mut until = Until::END;
         loop {
             let (options, bucket) =
@@ -174,7 +174,7 @@ impl Restorer {
                 }
                 Ok((restored, carried)) => {
                     self.trace.line(format_args!("restore: {restored:?}"));
-                    return Ok((restored, carried.erasures));
+                    return Ok((restored, carried));
                 }
                 Err(RestoreError::NoArchive { .. }) if called == TreeSize::EMPTY => {}
                 Err(error) if is_whole && answered => {
@@ -196,13 +196,14 @@ impl Restorer {
     }
 
     async fn drill(&self) -> Result<(), String> {
-        let (restored, later_erasures) = self.fetch(DRILL).await?;
+        let (restored, later) = self.fetch(DRILL).await?;
         self.store.count(if restored.cut { "drills_up_to_damage" } else { "drills" });
-        self.serve_reads(&restored, later_erasures).await
+        self.serve_reads(&restored, &later).await
     }
 
     /// Starts a node that has the ledger's key and no trusted checkpoint. It must neither write nor sign.
-    async fn serve_reads(&self, restored: &Restored, later_erasures: usize) -> Result<(), String> {
+    async fn serve_reads(&self, restored: &Restored, later: &Carried) -> Result<(), String> {
+        let (later_erasures, has_revocations) = (later.erasures, later.revocations > 0);
         let mut options = self.options_of(DRILL);
         options.key_dir.set_extension("reading");
         let of_ledger = |name: &str| [LEDGER_KEY_FILE, LAST_SIGNED_FILE].contains(&name);
@@ -215,8 +216,11 @@ impl Restorer {
             {
                 return Ok(());
             }
-            Ok(_) if later_erasures > 0 => {
-                return Err(format!("a node serves without {later_erasures} later erasures"));
+            Err(refusal) if has_revocations && refusal.contains("without later revocations") => {
+                return Ok(());
+            }
+            Ok(_) if later_erasures > 0 || has_revocations => {
+                return Err(format!("a node serves without what came later: {later:?}"));
             }
             node => node?,
         };
@@ -239,7 +243,7 @@ impl Restorer {
 
     /// The old keys must go on if the store has all that they signed, and only then.
     async fn go_on(&self, newest: Option<Arc<Published>>) -> Result<(), String> {
-        let (restored, later_erasures) = self.fetch(HEIR).await?;
+        let (restored, later) = self.fetch(HEIR).await?;
         self.store.count("restores");
         let options = self.options_of(HEIR);
         // A cut copy must not extend this archive.
@@ -253,7 +257,7 @@ impl Restorer {
             (Ok(_), true) => {}
             (Err(TrustError::Refused(_)), false) => {
                 self.store.count("restores_without_signed_entries");
-                return self.serve_reads(&restored, later_erasures).await;
+                return self.serve_reads(&restored, &later).await;
             }
             (Ok(_), false) => {
                 let size = restored.size;

@@ -4,7 +4,7 @@
 //! appends those again, and declares each value lost whose mark no erasure covers.
 
 use std::collections::BTreeSet;
-use std::fs::{self, OpenOptions};
+use std::fs::OpenOptions;
 use std::io::{self, Write as _};
 use std::ops::Range;
 use std::path::Path;
@@ -16,11 +16,10 @@ use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{Leaf, LeafKind};
 
-use super::kept::{LATER_FILE, decode, in_force, of_lines, read_if_there, to_lines};
+use super::kept::{LATER_FILE, decode, in_force, of_lines, put_or_remove, read_if_there, to_lines};
 use super::later::Later;
 use super::listed;
 use super::owed::{LaterEntries, Numbered, Owed, pauses};
-use crate::keys::put_private;
 use crate::ledger::batch::Batch;
 use crate::ledger::erasures::again;
 use crate::limits;
@@ -50,6 +49,8 @@ pub struct Carried {
     pub erasures: usize,
     /// Holds that it has set after them and has not ended, and one for each rule of retention that it has changed since.
     pub holds: usize,
+    /// Changes that take away the access which the ledger has revoked after them.
+    pub revocations: usize,
     /// Entries whose value is gone, although no erasure covers it.
     pub lost: Vec<LeafIndex>,
     /// Later objects that are missing or damaged. They may have had more erasures.
@@ -93,13 +94,6 @@ impl Marks {
         file.write_all(&numbers.flat_map(u64::to_be_bytes).collect::<Vec<_>>())?;
         file.sync_all()?;
         RealDisk.sync_dir(data_dir)
-    }
-}
-
-fn remove_if_there(data_dir: &Path, name: &str) -> io::Result<()> {
-    match fs::remove_file(data_dir.join(name)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed.and_then(|()| RealDisk.sync_dir(data_dir)),
     }
 }
 
@@ -149,19 +143,16 @@ pub(super) fn keep(store: &Store, found: Later) -> io::Result<Carried> {
     let deleted = found.deleted.iter().filter(|(key, index)| later.covers(key, **index));
     let deleted: String = deleted.map(|(key, _)| STANDARD.encode(key) + "\n").collect();
     for (name, bytes) in [(DELETES_FILE, deleted.as_bytes()), (LATER_FILE, &text)] {
-        match bytes.is_empty() {
-            true => remove_if_there(data_dir, name)?,
-            false => put_private(&data_dir.join(name), bytes).map_err(io::Error::other)?,
-        }
+        put_or_remove(data_dir, name, bytes)?;
     }
     let Owed { erasures, holds, left, .. } = later.owed(&own);
     let lost: Vec<_> = losses(store, &later)?.into_iter().map(|(index, _)| index).collect();
     if text.is_empty() && lost.is_empty() {
         // Else the first start would look at each mark again.
-        remove_if_there(data_dir, MARKS_FILE)?;
+        put_or_remove(data_dir, MARKS_FILE, &[])?;
     }
     let (erasures, holds) = (erasures.len(), holds.len());
-    Ok(Carried { erasures, holds, lost, unread: found.unread, not_repeated: left })
+    Ok(Carried { erasures, holds, revocations: 0, lost, unread: found.unread, not_repeated: left })
 }
 
 /// For each mark that no erasure covers: its entry, and what declares it lost. Blocks.
@@ -261,7 +252,7 @@ impl Node {
                     "`{}` was restored without {erasures} later erasures, and serves no value before it has appended them",
                     data_dir.display(),
                 ),
-                hint: "give it keys that may sign (`scribe repair --new-keys`), then start it once with `scribe serve`".to_owned(),
+                hint: super::kept::NEEDS_KEYS.to_owned(),
             });
         }
         clock::update(&self.inner.clock).await;
@@ -284,7 +275,7 @@ impl Node {
             );
         }
         // Crash here: the next start appends the erasures once more, which erases nothing else.
-        let removed = files.iter().try_for_each(|name| remove_if_there(data_dir, name));
+        let removed = files.iter().try_for_each(|name| put_or_remove(data_dir, name, &[]));
         Ok(removed.context("remove the later erasures in", data_dir)?)
     }
 

@@ -1,4 +1,4 @@
-//! Finds the erasure entries and tombstones that an archive has after the end of a restore.
+//! Finds the erasure entries, tombstones and access entries that an archive has after the end of a restore.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -8,6 +8,7 @@ use scribe_proof::erasure::Erasure;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{Leaf, LeafKind};
 
+use super::revocations::changes_access;
 use crate::archive::cursor::{Cursor, Place};
 use crate::archive::fetch::{FetchError, Pieces};
 use crate::archive::{Bucket, BucketError};
@@ -22,6 +23,8 @@ use crate::world::blocking;
 pub(super) struct Later {
     /// The leaves of the erasure entries, ascending.
     pub(super) leaves: Vec<(LeafIndex, Bytes)>,
+    /// The leaves of the access and sign-in entries that were not restored, ascending.
+    pub(super) access: Vec<(LeafIndex, Bytes)>,
     /// The keys that have a value in the restored entries, each with its entry, and a tombstone after them.
     pub(super) deleted: BTreeMap<Bytes, LeafIndex>,
     /// The objects that are missing or damaged. They may have had more.
@@ -120,6 +123,8 @@ impl Later {
             let Ok(leaf) = Leaf::parse(bytes) else { continue };
             if Erasure::of_leaf(&leaf, index).is_ok() {
                 self.leaves.push((index, Bytes::copy_from_slice(bytes)));
+            } else if changes_access(&leaf) && !restored.contains(index) {
+                self.access.push((index, Bytes::copy_from_slice(bytes)));
             } else if leaf.kind == LeafKind::Delete
                 && !restored.contains(index)
                 && let Some(version) = store.latest(leaf.key, restored)?

@@ -408,6 +408,7 @@ impl Node {
             self.inner.archiving.expect_archive_setting()?;
         }
         self.repeat_erasures().await?;
+        self.repeat_revocations().await?;
         // Not earlier: a restored directory has marks whose erasures were only now repeated.
         let (rate, stats) = (self.base().options.scrub_bytes_per_second, &self.inner.scrub);
         *self.inner.scrubber.lock() = start_scrubber(&self.base().store, rate, Arc::clone(stats));
