@@ -141,10 +141,19 @@ async fn follower_tells_the_leader_with_a_write_that_it_needs_a_checkpoint() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_shows_round_trip_and_lag_in_bytes() {
-    let cluster = apart(Duration::from_millis(40)).await;
+    // With the long lease of test clusters, because the lag is that behind one leader.
+    let cluster = TestCluster::new(3).await;
+    for id in cluster.ids() {
+        put_behind_relay(&cluster, id, Duration::from_millis(40), usize::MAX).await;
+    }
     let (leader, far) = (cluster.node(cluster.leader().await), cluster.follower().await);
     cluster.same_everywhere().await;
-    let before = leader.components().members.cluster_status().await;
+    let mut before = Vec::new();
+    eventually("each member answers through its relay", async || {
+        before = leader.components().members.cluster_status().await;
+        before.iter().all(|one| one.status.is_ok())
+    })
+    .await;
     // Over the end of a segment.
     for number in 0..4 {
         leader.append(put(&number.to_string(), &"v".repeat(30_000))).await.unwrap();
