@@ -149,23 +149,6 @@ fn commands_use_https_and_name_certificate_errors() {
     served.stop();
 }
 
-/// Runs `cluster up` until it is ready, stops it, and returns its stdout.
-fn said_until_ready(dir: &std::path::Path, up: &[&str]) -> String {
-    let mut child = command(dir, up).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-    let mut said = String::new();
-    for line in BufReader::new(child.stdout.take().unwrap()).lines() {
-        let line = line.unwrap();
-        said.push_str(&line);
-        said.push('\n');
-        if line == "cluster is ready" {
-            break;
-        }
-    }
-    signal(child.id(), "TERM");
-    assert_eq!(child.wait().unwrap().code(), Some(0), "{said}");
-    said
-}
-
 #[test]
 fn cluster_up_serves_https() {
     let certificates = Certificates::generate();
@@ -189,6 +172,23 @@ fn cluster_up_serves_https() {
         ),
         "{said}"
     );
+}
+
+/// Runs `cluster up` until it is ready, stops it, and returns its stdout.
+fn said_until_ready(dir: &std::path::Path, up: &[&str]) -> String {
+    let mut child = command(dir, up).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    let mut said = String::new();
+    for line in BufReader::new(child.stdout.take().unwrap()).lines() {
+        let line = line.unwrap();
+        said.push_str(&line);
+        said.push('\n');
+        if line == "cluster is ready" {
+            break;
+        }
+    }
+    signal(child.id(), "TERM");
+    assert_eq!(child.wait().unwrap().code(), Some(0), "{said}");
+    said
 }
 
 #[test]
