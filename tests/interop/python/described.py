@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares described queries with an independent implementation of rules 2. Exit 1 if they differ.
+"""Compares described queries with an independent implementation of rules 3, without sessions. Exit 1 if they differ.
 
 Each seed starts a node, appends random logs, describes them, and asks random questions. The expected answers follow
 docs/format-results.md and docs/queries.md, with `strptime` for formats and `zoneinfo` for zones. They never use the table
@@ -14,6 +14,7 @@ import json
 import random
 import re
 import sys
+import unicodedata
 import urllib.request
 from collections import Counter
 from collections.abc import Iterator
@@ -203,6 +204,11 @@ def spans_of(event: Event, description: Description) -> list[Span | None]:
 # The rules: questions.
 
 
+def trimmed(text: str) -> str:
+    """Enough of folding for `NAMES`."""
+    return unicodedata.normalize("NFKC", text.casefold()).strip(" \t\n\r")
+
+
 @dataclass
 class Reading:
     """An event under its description."""
@@ -232,8 +238,9 @@ class Reading:
         """The conjunction of the terms, where None is unknown."""
         truths = []
         for term in terms:
-            # `bytes.lower` changes only ASCII letters.
-            found, wanted = ({name.encode().lower() for name in names} for names in (self.names(term.role), term.names))
+            found, wanted = (set(map(trimmed, names)) for names in (self.names(term.role), term.names))
+            if term.role != "what":
+                found |= {name[at + 1 :] for name in found for at, character in enumerate(name) if character in "/:|#\\"}
             if found & wanted or (found and not wanted):
                 truth: bool | None = True
             else:
@@ -286,7 +293,7 @@ def answer(readings: list[Reading], question: Question) -> Answer:
 ZONES = """Australia/Sydney Australia/Lord_Howe Australia/Adelaide America/St_Johns America/Sao_Paulo America/New_York
     Pacific/Chatham Pacific/Apia Asia/Kolkata Asia/Kathmandu Europe/Berlin Europe/Dublin UTC +05:30 -03:30""".split()
 NAMES: dict[str, list[Any]] = {
-    "who": ["ann", "Ann", "ann@example.com", "Zoë", "ZOË", "CORP\\ann", 'Ann "A" Lee', "a*", "(ann OR bob)", 1042],
+    "who": ["ann", "Ann", "ann@example.com", "Zoë", "ZOË", "CORP\\ann", 'Ann "A" Lee', " ann", "(ann OR bob)", 1042],
     "what": ["login", "Login", "file.delete", True],
     "object": ["doc-1", "doc 2", 7],
 }
