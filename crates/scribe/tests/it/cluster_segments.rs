@@ -30,6 +30,8 @@ const FETCH_SECONDS: u64 = 20;
 const TWICE_MAX: u64 = 16 * 1_024 * 1_024;
 /// A joining node also builds its tree and index.
 const PATIENCE: Duration = Duration::from_secs(300);
+/// The test compares the lengths and bytes of files, which a node would compress at a time of its own.
+const UNCOMPRESSED: &str = "--pack-files=false";
 
 struct Cluster {
     members: BTreeMap<u64, Member>,
@@ -45,7 +47,8 @@ impl Cluster {
             .iter()
             .map(|(id, flags)| {
                 let name = format!("node {id}");
-                (*id, Member::start(&name, directory.path(), flags, None))
+                let flags = [&flags[..], &[UNCOMPRESSED.to_owned()]].concat();
+                (*id, Member::start(&name, directory.path(), &flags, None))
             })
             .collect();
         let cluster = Cluster { members, directory };
@@ -116,6 +119,7 @@ impl Cluster {
         .into_iter()
         .flat_map(|(flag, value)| [flag.to_owned(), value])
         .collect();
+        flags.push(UNCOMPRESSED.to_owned());
         flags.extend_from_slice(more);
         let known: Vec<u64> = self.members.keys().copied().collect();
         let joined = Member::start(name, self.directory.path(), &flags, None);
