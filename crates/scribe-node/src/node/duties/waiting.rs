@@ -73,7 +73,10 @@ impl Duty<Node> for Report {
         match (pace.line(reason.is_some(), Instant::now()), reason) {
             (Line::Waits, Some(reason)) => {
                 let missing = node.describe(silent);
-                let hint = hint(silent, node.base().consensus.members().is_empty());
+                // A new node knows its leader, but no members, while it fetches the segments.
+                let consensus = &node.base().consensus;
+                let has_leader = consensus.health_check().current_leader.is_some();
+                let hint = hint(silent, consensus.members().is_empty() && !has_leader);
                 let own = node.raft_addr();
                 tracing::warn!(missing, own_raft_addr = own, hint, "this node waits: {reason}");
             }
