@@ -3,7 +3,9 @@
 //! Later grants are not repeated: the reason for going back may be that the later entries cannot be trusted.
 
 use scribe_client::permissions::covers_key;
-use scribe_client::wire::{ACCESS_VERSION, AccessChange, AccessRecord, Principal, SignInChange};
+use scribe_client::wire::{
+    ACCESS_VERSION, AccessChange, AccessRecord, Identity, Principal, SignInChange,
+};
 
 use super::rules::{Rules, encode};
 
@@ -103,11 +105,17 @@ fn identities_left(older: &Rules, newer: &Rules, id: u64, name: &str) -> Option<
     let (older, newer) = (&older.identities, &newer.identities);
     let old = older.of_principals.get(&id)?;
     let new = newer.of_principals.get(&id).map_or(&[][..], |all| all);
-    let left = old.iter().filter(|identity| {
+    let stays = |identity: &&Identity| {
         new.contains(identity)
             && older.issuers.get(&identity.issuer) == newer.issuers.get(&identity.issuer)
-    });
-    let identities: Vec<_> = left.cloned().collect();
+    };
+    // The first match counts, so without an identity that narrows, a wider one after it would match instead.
+    let identities: Vec<_> = if old.iter().chain(new).any(|it| it.narrow.is_some()) {
+        let same = old.iter().zip(new).map_while(|(old, new)| (old == new).then_some(old));
+        same.take_while(stays).cloned().collect()
+    } else {
+        old.iter().filter(stays).cloned().collect()
+    };
     (identities.len() < old.len())
         .then(|| SignInChange::Identities { principal: name.to_owned(), identities })
 }
@@ -178,5 +186,11 @@ mod tests {
         assert_eq!(left(replaced), json!([staff(json!([identity("bob")]))]));
         assert_eq!(left(issuer("https://b.example")), json!([staff(json!([]))]));
         assert_eq!(left(issuer("https://a.example")), json!([]));
+
+        let narrow = |claim| json!({"issuer": "company", "claims": {}, "narrow": claim});
+        let list = |claim| staff(json!([identity("ann"), narrow(claim), identity("bob")]));
+        let older = after(&older, &[list("/tenant")]);
+        let left = Revocations::between(&older, &after(&older, &[list("/team")])).sign_in;
+        assert_eq!(json!(left), json!([staff(json!([identity("ann")]))]));
     }
 }
