@@ -30,7 +30,7 @@ const FETCH_SECONDS: u64 = 20;
 const TWICE_MAX: u64 = 16 * 1_024 * 1_024;
 /// A joining node also builds its tree and index.
 const PATIENCE: Duration = Duration::from_secs(300);
-/// The test compares the lengths and bytes of files, which a node would compress at a time of its own.
+/// The test compares segment files byte for byte, and background compression could rewrite them at any time.
 const UNCOMPRESSED: &str = "--pack-files=false";
 
 struct Cluster {
