@@ -93,7 +93,7 @@ impl Message {
     }
 
     /// A server may respond before it has read the request's body, and then reset the connection, as SeaweedFS does with a
-    /// failed condition. Its response counts if it has arrived completely.
+    /// failed condition. It may also leave the connection open. So a response ends at its stated length.
     fn exchange(&self, stream: io::Result<impl Read + Write>) -> Self {
         let response = stream.and_then(|mut stream| {
             let sent = self.write(
@@ -107,9 +107,12 @@ impl Message {
                 response.headers.retain(|(name, _)| name != "transfer-encoding");
                 return Ok(response.with_body(read_chunks(&mut stream)?));
             }
-            let read = stream.read_to_end(&mut response.body);
+            if self.line.starts_with("HEAD ") || matches!(response.status(), 204 | 304) {
+                return Ok(response);
+            }
             let length = response.header("content-length").and_then(|length| length.parse().ok());
-            if length == Some(response.body.len()) { Ok(response) } else { read.map(|_| response) }
+            stream.take(length.unwrap_or(u64::MAX)).read_to_end(&mut response.body)?;
+            Ok(response)
         });
         response.unwrap_or_else(|error| Self::new(format!("no response: {error}")))
     }
@@ -161,5 +164,20 @@ mod tests {
         });
         let request = Message::new("PUT /object").with_body(vec![0; 8 << 20]);
         assert_eq!(request.send(address, Duration::from_secs(60)).text(), "412 Failed no");
+    }
+
+    #[test]
+    fn complete_response_needs_no_close() {
+        for (method, response, text) in [
+            ("GET", "200 OK\r\ncontent-length: 2\r\n\r\nhi", "200 OK hi"),
+            ("HEAD", "200 OK\r\ncontent-length: 2\r\n\r\n", "200 OK "),
+            ("DELETE", "204 Gone\r\n\r\n", "204 Gone "),
+        ] {
+            let (ours, mut theirs) = UnixStream::pair().unwrap();
+            write!(theirs, "HTTP/1.1 {response}unread").unwrap();
+            // A read that would wait for the close fails at once.
+            ours.set_nonblocking(true).unwrap();
+            assert_eq!(Message::new(format!("{method} /object")).exchange(Ok(ours)).text(), text);
+        }
     }
 }
