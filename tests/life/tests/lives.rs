@@ -87,6 +87,20 @@ fn erasure_of_too_much_and_a_copy_that_stays_are_found() {
 }
 
 #[test]
+#[ignore = "large: `.ci/run large` runs it"]
+fn restore_revives_no_access_and_one_that_does_is_found() {
+    let lives = ["revoke:1", "sign-in:1"]
+        .map(|step| format!("--replay=folder+archive close:1 {step} lose-all:1 restore-at:1"));
+    let (code, said) = run(Command::new(LIFE).args(&lives));
+    assert!(code == Some(0) && said.contains("2 lives, 8 steps, 0 violations"), "{said}");
+
+    let script = "[ \"$1\" = serve ] && rm -f data/RESTORED-ACCESS\nexec \"$real\" \"$@\"";
+    let (code, said) = with_script(script, &[&lives[0], &lives[1]]);
+    assert!(code == Some(1) && said.contains("2 lives, 8 steps, 2 violations"), "{said}");
+    assert!(said.contains("VIOLATION closed: a node serves a revoked token"), "{said}");
+}
+
+#[test]
 fn command_that_lies_is_found_and_the_life_is_shrunk() {
     let (code, said) = with_script(
         "[ \"$1\" = import ] && exit 0\nexec \"$real\" \"$@\"",

@@ -156,6 +156,8 @@ pub fn revoke(life: &mut Life<'_>) -> Done {
     life.until("a valid token reads", |life| {
         Ok(request.send(life.nodes[n].http, life.setup.patience).json())
     })?;
+    // `restore-at` cuts after a write, so this one lets it keep the token and cut off its revocation.
+    life.put(n, 10, "appended")?;
     // A stopped voter must know the token, or it would refuse it for the wrong reason.
     if let Some(stopped) = life.stopped() {
         life.start(&[stopped])?;

@@ -49,7 +49,7 @@ pub fn from_survivor(life: &mut Life<'_>) -> Done {
         life.nodes[other].destroy(Role::Aside);
     }
     life.nodes[n].role = Role::Aside;
-    go_on(life, n, new_keys(Way { promised, erased_below: promised, ..Way::default() }))?;
+    go_on(life, n, new_keys(Way { promised, lasting_below: promised, ..Way::default() }))?;
     life.insist(n, &format!("checkpoint --vkey {vkey}")).map(drop)
 }
 

@@ -20,8 +20,8 @@ const HINTS_MAX: usize = 8;
 pub struct Way {
     /// How many of the old ledger's entries it must have.
     pub promised: u64,
-    /// Erasures below this size hold, also if their entries are cut off.
-    pub erased_below: u64,
+    /// Erasures and revocations below this size hold, also if their entries are cut off.
+    pub lasting_below: u64,
     /// What the last command has told the operator to do.
     pub advice: Option<String>,
     /// Whether the ledger had more entries.
@@ -96,8 +96,8 @@ pub(super) fn fetch(life: &mut Life<'_>, n: usize, mut at: Option<u64>, trust: b
         let ran = life.run(n, &line)?;
         let whole = life.promised_size();
         let (least, most) = at.map_or((whole, u64::MAX), |at| (at.min(whole), at));
-        let erased_below = if life.store.damage.is_none() { whole } else { 0 };
-        let mut way = Way { promised: least, erased_below, cut: at.is_some(), ..Way::default() };
+        let lasting_below = if life.store.damage.is_none() { whole } else { 0 };
+        let mut way = Way { promised: least, lasting_below, cut: at.is_some(), ..Way::default() };
         if let Some((size, root)) = restored(&ran.out).filter(|_| ran.ok) {
             life.chronicle.reported("restore", size, root, least..=most)?;
             if at.is_none() {
@@ -203,21 +203,34 @@ pub fn go_on(life: &mut Life<'_>, n: usize, mut way: Way) -> Done {
     life.nodes[n].role = Role::Voter;
     let view = life.view(n)?;
     let kept = life.chronicle.continued(&view.leaves, way.promised)?;
-    // A ledger that was closed later is closed again, if the archive has that entry.
-    if life.closed_at.is_some_and(|at| at > kept) {
-        let read = |life: &mut Life<'_>| Ok(life.nodes[n].get("/v1/access").json());
-        let rules = life.until("the access rules are read", read)?;
-        life.closed_at = rules["epoch"].as_u64().filter(|_| rules["closed"] == true);
-    }
-    life.revoked.retain(|(at, _)| *at <= kept);
+    continue_access(life, n, kept, way.lasting_below)?;
     if way.cut && life.past.contains(&State::Restored) {
         life.past.insert(State::Cut);
     }
-    life.continue_secrets(n, kept, way.erased_below)?;
+    life.continue_secrets(n, kept, way.lasting_below)?;
     life.put(n, 10, "published")?;
     life.settle()?;
     life.back_up_keys(n)?;
     life.check(true)
+}
+
+/// Revocations after the `kept` entries must hold again if they are below `lasting_below`, and so must the closing.
+fn continue_access(life: &mut Life<'_>, n: usize, kept: u64, lasting_below: u64) -> Done {
+    let lasting_below = if life.nodes[n].program == life.setup.program { lasting_below } else { 0 };
+    let read = |life: &mut Life<'_>| Ok(life.nodes[n].get("/v1/access").json());
+    if let Some(at) = life.closed_at.filter(|at| *at > kept) {
+        let rules = life.until("the access rules are read", read)?;
+        life.closed_at = rules["epoch"].as_u64().filter(|_| rules["closed"] == true);
+        if life.closed_at.is_none() && at <= lasting_below {
+            return Err(Rule::Closed
+                .breach("a restore opens the ledger", rules.to_string())
+                .into());
+        }
+    }
+    life.revoked.retain(|(at, _)| *at <= kept.max(lasting_below));
+    let size = life.observe_current(n)?;
+    life.revoked.iter_mut().filter(|(at, _)| *at > kept).for_each(|(at, _)| *at = size);
+    Ok(())
 }
 
 /// Lets the ledger continue in a directory that [`fetch`] has made.

@@ -57,6 +57,8 @@ pub fn admit_and_remove(life: &mut Life<'_>) -> Done {
     if record["sub"] != name {
         return Err(Rule::Closed.breach("a read has no record", record.to_string()).into());
     }
+    // `restore-at` may cut here.
+    life.put(n, 10, "appended")?;
     change(life, n, &json!([]), &json!([identities(json!([]))]), |rules| {
         rules["identities"][&name].is_null()
     })?;
