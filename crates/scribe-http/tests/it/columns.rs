@@ -510,7 +510,12 @@ async fn replaced_voter_signs_a_described_result_without_reading_evicted_segment
     fill(cluster.node(leader)).await;
     wait_done(cluster.node(leader)).await;
     cluster.stop(gone).await;
-    let new = cluster.join_with(leader, evicting).await;
+    let learner = |options: &mut NodeOptions| {
+        evicting(options);
+        // Otherwise it may promote itself first, and a voter replaces no other.
+        options.stay_learner = true;
+    };
+    let new = cluster.join_with(leader, learner).await;
     cluster.same_sealed().await;
     let replace = async || {
         cluster
