@@ -38,7 +38,9 @@ jobs:
       - run: rustup toolchain install stable --profile minimal --component rustfmt,clippy && rustup default stable
       - run: .ci/run fmt lint features clippy doc wasm deny context
         if: matrix.name == 'lints'
-      - run: .ci/run names people clients pages
+      - run: .ci/run names people pages
+        if: matrix.name == 'clients'
+      - run: TEST_SCALE=full .ci/run clients
         if: matrix.name == 'clients'
       - run: .ci/run interop
         if: matrix.name == 'interop'

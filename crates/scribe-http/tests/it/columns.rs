@@ -333,6 +333,7 @@ async fn open_segment_gets_columns_once_it_is_queried_and_loses_them_in_an_erasu
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "large: `.ci/run large` runs it"]
 async fn page_ends_when_its_groups_are_full_and_the_pages_add_up() {
     const EVENTS: u64 = 75_000;
     let mut ledger = TestLedger::start_with(|options| {

@@ -87,7 +87,7 @@ fn added_signature_must_fit_the_note() {
         bytes: vec![7; length],
     };
     // Base64 makes four characters of three bytes: find the longest signature that fits.
-    let length = (1..NOTE_LENGTH_MAX)
+    let length = (1..=NOTE_LENGTH_MAX / 4 * 3)
         .rev()
         .find(|length| note.to_text().len() + stranger(*length).to_line().len() <= NOTE_LENGTH_MAX)
         .unwrap();

@@ -7,8 +7,10 @@ use std::fs;
 
 use super::TARGETS;
 
-/// Opens a ledger, with its threads, for every input.
-const SLOW: [&str; 1] = ["directory"];
+/// `directory` opens a ledger, with its threads, for every input, and `kind_input` reads each input as every kind.
+fn is_thinned(name: &str) -> bool {
+    name == "directory" || (name == "kind_input" && scribe_scale::scaled(true, false))
+}
 
 /// One test for each, so that they run beside each other.
 macro_rules! replayed {
@@ -17,7 +19,7 @@ macro_rules! replayed {
             #[test]
             fn $target() {
                 let name = stringify!($target);
-                replay::replay(TARGETS, name, SLOW.contains(&name));
+                replay::replay(TARGETS, name, is_thinned(name));
             }
         )*
 

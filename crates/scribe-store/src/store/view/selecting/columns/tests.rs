@@ -279,7 +279,8 @@ fn compare_for(
 
 #[test]
 fn random_queries_count_as_a_scan_does() {
-    let seeds = std::env::var("COLUMN_SEEDS").map_or(40, |count| count.parse().unwrap());
+    let seeds = std::env::var("COLUMN_SEEDS")
+        .map_or(scribe_scale::scaled(15, 40), |count| count.parse().unwrap());
     let (mut covered, mut read) = (0, 0);
     for seed in 0..seeds {
         let dice = &mut StdRng::seed_from_u64(seed);
