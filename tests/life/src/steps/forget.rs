@@ -35,6 +35,15 @@ pub fn person(life: &mut Life<'_>) -> Done {
     }
     order.run(life, Some(&held))?;
     life.check(true)?;
+    end_guard_and_holds(life, &held)?;
+    order.is_guarded = false;
+    order.run(life, None)?;
+    // A restore must not find the guard or the hold without its end.
+    life.settle()
+}
+
+/// Ends the guard, and each hold whose prefix begins with `held`.
+pub(super) fn end_guard_and_holds(life: &mut Life<'_>, held: &str) -> Done {
     life.until("the guard ends", |life| {
         let n = life.any_running();
         let list = life.nodes[n].get("/v1/erasures?action=guard&limit=1000").json();
@@ -47,15 +56,11 @@ pub fn person(life: &mut Life<'_>) -> Done {
         };
         Ok(Err(life.run(n, &format!("erasure {line} {SOCKET}"))?.said))
     })?;
-    order.is_guarded = false;
     life.until("the hold ends", |life| {
-        let Some(hold) = life.in_force("hold", &held)?.pop() else { return Ok(Ok(())) };
+        let Some(hold) = life.in_force("hold", held)?.pop() else { return Ok(Ok(())) };
         let n = life.any_running();
         Ok(Err(life.run(n, &format!("hold end {} {SOCKET}", hold["index"]))?.said))
-    })?;
-    order.run(life, None)?;
-    // A restore must not find the guard or the hold without its end.
-    life.settle()
+    })
 }
 
 impl ForgetOrder {

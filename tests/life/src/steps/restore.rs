@@ -6,6 +6,7 @@ use scribe_oracle::Rule;
 use scribe_proof::Hash;
 
 use super::cluster::init;
+use super::forget::end_guard_and_holds;
 use crate::http::Message;
 use crate::life::{Done, Life, last_words, refused};
 use crate::node::Role;
@@ -236,11 +237,14 @@ fn continue_access(life: &mut Life<'_>, n: usize, kept: u64, lasting_below: u64)
 /// Lets the ledger continue in a directory that [`fetch`] has made.
 pub(super) fn take_over(life: &mut Life<'_>, n: usize, way: Way) -> Done {
     // The rest of a damaged archive is given up.
-    if life.store.damage.take().is_some() || way.cut {
+    let was_damaged = life.store.damage.take().is_some();
+    if was_damaged || way.cut {
         life.drop_copy();
     }
     life.past.insert(State::Restored);
-    go_on(life, n, way)
+    go_on(life, n, way)?;
+    // A lost object can cut the ledger in the middle of the step `forget`.
+    if was_damaged { end_guard_and_holds(life, "people/") } else { Ok(()) }
 }
 
 /// A new machine, mostly with the `.key` files or the whole key directory from the backup.
