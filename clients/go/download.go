@@ -129,9 +129,6 @@ func (s *scan) checkQuestion(part []byte) (uint64, error) {
 	if json.Unmarshal(line, &found) != nil || found.Version != 2 || found.Proves != "query" {
 		return 0, unexpected("the answer does not begin as a signed result")
 	}
-	if 0 < found.Rules && found.Rules < queryRules {
-		return 0, olderRules()
-	}
 	isMoment := func(foundMs *int64, name string) bool {
 		asked := s.call.query.Get(name)
 		if foundMs == nil || asked == "" {

@@ -260,11 +260,11 @@ func TestNames(t *testing.T) {
 func TestRules(t *testing.T) {
 	direct, ctx := startPersonLedger(t), context.Background()
 
-	t.Run("older node", func(t *testing.T) { // [QUERY-16] older rules give no result and no file
+	t.Run("older rules", func(t *testing.T) { // [QUERY-16] older rules give no result and no file
 		_, err := direct.changing(t, `"as_of_ms"`, `"other"`).Query(ctx, annInMarch).Count()
-		expectError(t, err, new(*UnexpectedAnswer), "older rules")
-		expectError(t, direct.changing(t, `"rules":3`, `"rules":1`).download(Query{}), new(*UnexpectedAnswer), "older rules")
-		expectError(t, direct.changing(t, `"rules":3`, `"rules":2`).download(annInMarch), new(*UnexpectedAnswer), "older rules")
+		expectError(t, err, new(*UnexpectedAnswer), "as_of_ms")
+		expectError(t, direct.changing(t, `"rules":3`, `"rules":1`).download(Query{}), new(*VerificationFailed), "another question")
+		expectError(t, direct.changing(t, `"rules":3`, `"rules":2`).download(annInMarch), new(*VerificationFailed), "another question")
 		if _, err := os.Stat(direct.file); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("a file is left: %v", err)
 		}

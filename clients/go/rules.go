@@ -4,12 +4,8 @@ package scribe
 
 import "strings"
 
+// Under older rules the same filter finds fewer events, so no file with them is accepted.
 const queryRules = 3
-
-// Under older rules the same filter finds fewer events, so a query never falls back to them.
-func olderRules() error {
-	return unexpected("the node evaluates queries by older rules, and could miss events; hint: upgrade it to 0.1.6 or later")
-}
 
 // isZone ignores case, which the node corrects in a zone's name. The offsets are not verified.
 func isZone(found *StreamZone, asked string) bool {

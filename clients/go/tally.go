@@ -152,7 +152,7 @@ func newTally(query Query) tally {
 func (t *tally) checkScope(page *queryPage) error {
 	switch {
 	case page.AsOfMs == nil:
-		return olderRules()
+		return unexpected("a page has no as_of_ms")
 	case *page.AsOfMs < 0 || *page.AsOfMs >= timeEnd:
 		return unexpected("as_of_ms is not a time, found %d", *page.AsOfMs)
 	case !isZone(page.Zone, t.zone):

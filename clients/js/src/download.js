@@ -6,7 +6,7 @@ import { builtin, replaceFile } from './files.js';
 import { PART_LENGTH_MAX } from './find.js';
 import { trimFilter } from './names.js';
 import { checkOptions } from './options.js';
-import { isZone, olderRules, RULES } from './page.js';
+import { isZone, RULES } from './page.js';
 import { OPTIONS, toParameters, toWhole } from './query.js';
 
 /**
@@ -45,7 +45,6 @@ const isMoment = (foundMs, asked) => typeof asked === 'string' ? Number.isSafeIn
 function checkQuestion(part, asked) {
   const found = parse(part.split('\n', 1)[0]);
   if (found.scribe_evidence !== 2 || found.proves !== 'query') throw new UnexpectedAnswer('the answer does not begin as a signed result');
-  if (found.rules === 1 || found.rules === 2) throw olderRules();
   const fitting = {
     rules: found.rules === RULES,
     streams: asked.described ? Array.isArray(found.streams) : found.streams === undefined,

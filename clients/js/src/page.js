@@ -2,11 +2,8 @@
 import { show, UnexpectedAnswer } from './errors.js';
 import { encode } from './verify.js';
 
+/** Under older rules the same filter finds fewer events, so no file with them is accepted. */
 export const RULES = 3;
-
-/** Under older rules the same filter finds fewer events, so a query never falls back to them. */
-export const olderRules = () =>
-  new UnexpectedAnswer('the node evaluates queries by older rules, and could miss events; hint: upgrade it to 0.1.6 or later');
 
 /**
  * The node corrects the case of a zone's name. Its offsets are not verified.

@@ -5,7 +5,7 @@ import { listOf, show, UnexpectedAnswer } from './errors.js';
 import { TIME_END } from './field.js';
 import { Groups } from './groups.js';
 import { addNames, sessionsOf } from './names.js';
-import { countOf, isZone, olderRules, textOf } from './page.js';
+import { countOf, isZone, textOf } from './page.js';
 
 const NOTES_MAX = 100;
 const NONE = { results: 0, events: 0, erased: 0, lost: 0, unreadable: 0, untimed: 0, zoneless: 0, early: 0, ahead: 0, erasedResults: 0, gaps: 0 };
@@ -16,7 +16,6 @@ const NONE = { results: 0, events: 0, erased: 0, lost: 0, unreadable: 0, untimed
  * @param {string | undefined} zone
  */
 function scopeOf(page, zone) {
-  if (page.as_of_ms === undefined) throw olderRules();
   if (countOf(page, 'as_of_ms') >= TIME_END) throw new UnexpectedAnswer(`as_of_ms is not a time, found ${page.as_of_ms}`);
   if (!isZone(page.zone, zone)) throw new UnexpectedAnswer('a page has another zone than the query');
   const [fromMs, untilMs] = ['from_ms', 'until_ms'].map((name) => page[name] == null ? null : countOf(page, name));

@@ -143,9 +143,9 @@ describe('names and coverage with a real node', { skip: !process.env.SCRIBE && '
   });
 
   test('[QUERY-16] older rules give no result and no file', async (t) => {
-    const older = { name: 'UnexpectedAnswer', message: /older rules.*upgrade/ }, path = `${file}.older`;
+    const older = { name: 'VerificationFailed', message: /its rules/ }, path = `${file}.older`;
     change(t, String, (text) => text.replace('"as_of_ms"', '"other"'));
-    await assert.rejects(ledger.query('audit/', '', { who: 'ann' }).next(), older);
+    await assert.rejects(ledger.query('audit/', '', { who: 'ann' }).next(), { name: 'UnexpectedAnswer', message: /as_of_ms/ });
     for (const described of [false, true]) {
       change(t, String, (text) => text.replace('"rules":3', `"rules":${described ? 2 : 1}`));
       await assert.rejects(ledger.unverified.downloadSignedResult(path, 'audit/', '', { described }), older);

@@ -128,15 +128,15 @@ def test_only_counts(node: Node, liar: Liar, connect: Any, tmp_path: Path) -> No
         download(file, "audit/", who="ann", limit=0)
 
 
-def test_older_node(node: Node, liar: Liar, connect: Any, tmp_path: Path) -> None:  # noqa: F811
+def test_older_rules(node: Node, liar: Liar, connect: Any, tmp_path: Path) -> None:  # noqa: F811
     """[QUERY-16] older rules give no result and no file"""
     ledger = connect(liar.url, vkey=node.vkey).unverified
     liar.answer = pages(lambda page: page.pop("as_of_ms"))
-    with pytest.raises(scribe.UnexpectedAnswer, match=r"older rules.*upgrade"):
+    with pytest.raises(scribe.UnexpectedAnswer, match="as_of_ms"):
         next(iter(ledger.query("audit/", who="ann")))
     for described, rules in [(False, b'"rules":1'), (True, b'"rules":2')]:
         liar.answer = lambda _, body: body.replace(b'"rules":3', rules)
-        with pytest.raises(scribe.UnexpectedAnswer, match=r"older rules.*upgrade"):
+        with pytest.raises(scribe.VerificationFailed, match="its rules"):
             ledger.download_signed_result(tmp_path / "result", "audit/", described=described)
     assert not list(tmp_path.iterdir())
 

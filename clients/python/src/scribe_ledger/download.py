@@ -16,7 +16,7 @@ from .field import parse_time
 from .find import PART_MAX
 from .names import FILTER_SPACE
 from .query import QueryOptions, Scan
-from .rules import RULES, is_zone, older_rules
+from .rules import RULES, is_zone
 from .steps import Answer, Run, Steps
 
 _PAGE_RANGE = re.compile(rb'^\{"result":".*?\\nrange (\d{1,20}) (\d{1,20})\\n', re.MULTILINE)
@@ -62,8 +62,6 @@ def _check_question(part: bytes, asked: Json) -> int:
     found = _json_or_none(part[: part.find(b"\n") + 1])
     if not isinstance(found, dict) or (found.get("scribe_evidence"), found.get("proves")) != (2, "query"):
         raise UnexpectedAnswer("the answer does not begin as a signed result")
-    if found.get("rules") in range(1, RULES):
-        raise older_rules()
     at = member(found, "at", int)
     is_described = bool(asked["described"])
     fitting = {

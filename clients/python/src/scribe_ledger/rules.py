@@ -2,16 +2,8 @@
 
 from __future__ import annotations
 
-from .errors import UnexpectedAnswer
-
+# Under older rules the same filter finds fewer events, so no file with them is accepted.
 RULES = 3
-
-
-def older_rules() -> UnexpectedAnswer:
-    """Under older rules the same filter finds fewer events, so a query never falls back to them."""
-    return UnexpectedAnswer(
-        "the node evaluates queries by older rules, and could miss events; hint: upgrade it to 0.1.6 or later"
-    )
 
 
 def is_zone(found: object, asked: str | None) -> bool:

@@ -15,7 +15,7 @@ from .described import ROLE_FIELDS, TIME_FIELD, streams_of
 from .entries import to_time
 from .errors import Refused, UnexpectedAnswer, visible
 from .names import NameCounts, Session, add_names, sessions_of
-from .rules import is_zone, older_rules
+from .rules import is_zone
 
 GROUPS_MAX = 5_000_000
 GROUP_BYTES_MAX = 256 * 1024 * 1024
@@ -160,8 +160,6 @@ class Tally:
         return self._scope.tree_size if self._scope else None
 
     def _scope_of(self, page: Json) -> _Scope:
-        if "as_of_ms" not in page:
-            raise older_rules()
         if (as_of_ms := count_of(page, "as_of_ms")) >= YEAR_10000_MS:
             raise UnexpectedAnswer(f"as_of_ms is not a time, found {as_of_ms}")
         if not is_zone(page.get("zone"), self._zone):
