@@ -4,6 +4,6 @@ kind: Kustomization
 resources: [scribe.yaml]
 images:
   # Build packaging/docker/Dockerfile, push the image, and name it here.
-  - { name: scribe-ledger, newName: registry.example.com/scribe-ledger, newTag: 0.1.6 }
+  - { name: scribe-ledger, newName: registry.example.com/scribe-ledger, newTag: 0.1.7 }
 configMapGenerator:
   - { name: scribe, files: [scribe.toml, start] }
