@@ -7,7 +7,7 @@ use super::reader::Doubt;
 
 /// Events in one request. More would take the node longer than a shipper waits.
 const EVENTS_MAX: usize = 1_000_000;
-/// Longest body, also when it is decompressed. Our own senders keep to 16 MiB, which older nodes take.
+/// Longest body, also when it is decompressed.
 pub const BODY_LENGTH_MAX: usize = 64 * MIB;
 /// OTLP records as JSON, which each repeat their resource.
 const MADE_LENGTH_MAX: usize = 128 * MIB;

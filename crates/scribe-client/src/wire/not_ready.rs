@@ -1,7 +1,7 @@
 //! Why a node says "not yet", with its progress.
 //!
-//! A client reads the field `not_ready`. But inside a node and between peers the reason travels as text, and the clients of
-//! 0.1.5 parse that text in `detail`. So the words are a format, and only this module writes and reads them.
+//! A client reads the field `not_ready`. But inside a node and between members the reason travels as text, which a member
+//! of another release must understand. So the words are a format, and only this module writes and reads them.
 
 use std::fmt;
 

@@ -1,6 +1,6 @@
 //! Why a member does not admit a new node, and how that reason is sent.
 //!
-//! The wire has only an error code and a message. Nodes of 0.1.5 recognize a rejection that leaves the token unused by
+//! The wire has only an error code and a message. A joining node recognizes a rejection that leaves the token unused by
 //! the end of its message, so those words are a format, and only this module writes and reads them.
 
 use super::messages::code;
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rejections_are_sent_as_0_1_5_sends_them() {
+    fn rejections_keep_their_codes_and_words() {
         for (rejection, code, text) in [
             (JoinRejection::NotNow("no leader".to_owned()), code::UNAVAILABLE, "no leader"),
             (JoinRejection::Refused("expired".to_owned()), code::REFUSED, "expired"),

@@ -58,10 +58,6 @@ impl Handler for Service {
         self.consensus.admit(sender)
     }
 
-    fn release_refusal(&self, sender: NodeId) -> BoxFuture<'static, Option<String>> {
-        self.consensus.release_refusal(sender)
-    }
-
     fn closed(&self, sender: NodeId) {
         self.consensus.closed(sender);
     }

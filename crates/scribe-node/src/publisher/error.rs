@@ -140,8 +140,8 @@ impl StateEntryError {
         Self::Failed(cause.to_string())
     }
 
-    /// The error of a request for a state. Members exchange only its message, as those of 0.1.5 do, so this is the one
-    /// place that recovers the variant.
+    /// The error of a request for a state. Members exchange only its message, so this is the one place
+    /// that recovers the variant.
     pub(super) fn from_leader(error: &CallError) -> Self {
         let message = error.to_string();
         match NotReady::in_reason(&message) {

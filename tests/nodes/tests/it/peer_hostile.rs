@@ -4,17 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes};
-use prost::Message as _;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
-use scribe_node::cluster::files::ClusterFiles;
-use scribe_node::cluster::messages::{StatusAnswer, kind};
 use scribe_node::cluster::peer::CallError;
 use scribe_node::cluster::peer::{
     ClusterCa, ConnectionPool, Lane, NodeKey, RefusalCode, Security, TlsIdentity, Wait, remote_code,
 };
-use scribe_node::consensus::PeerAddress;
 use scribe_store::limits;
 use scribe_store::world::{Clock, SystemEntropy, World};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
@@ -24,7 +20,6 @@ use crate::peer_support::{
     CLUSTER, ECHO, LENGTH, Link, Node, Proxy, REMOVED, WHO, YEAR, ca, call, certificate, code,
     eventually, identity, options, plain, tls,
 };
-use crate::test_cluster::TestCluster;
 
 const HELLO: u16 = 5;
 const REFUSAL: u16 = 6;
@@ -55,7 +50,7 @@ struct Hello {
 /// A valid hello of node 2 to node 1.
 const GOOD: Hello = Hello {
     magic: *b"scribe\x00\x02",
-    protocols: (1, 1),
+    protocols: (2, 2),
     lane: Lane::Control as u8,
     cluster: CLUSTER,
     sender: 2,
@@ -96,12 +91,12 @@ async fn closes(io: &mut (impl AsyncRead + Unpin)) {
         .expect("the connection stays open");
 }
 
-/// Sends a hello, and expects this refusal.
+/// Sends a hello, and expects this refusal. Returns its text.
 async fn is_refused(
     mut io: impl AsyncRead + AsyncWrite + Unpin,
     hello: &Hello,
     expected: RefusalCode,
-) {
+) -> String {
     io.write_all(&hello.frame()).await.unwrap();
     io.flush().await.unwrap();
     let (flags, body) = read_frame(&mut io).await.expect("a refusal");
@@ -110,6 +105,7 @@ async fn is_refused(
     assert_eq!(body[..2], (expected as u16).to_be_bytes(), "{text}");
     assert!(!text.is_empty());
     closes(&mut io).await;
+    text
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -457,65 +453,43 @@ async fn certificates_are_replaced_while_calls_go_on() {
     call(&pool, 1, &node.address, Lane::Forward, ECHO, b"").await.unwrap();
 }
 
-/// Listens as node `id` of a release with protocol 1, and answers each request with a status.
-async fn release_at(cluster: [u8; 16], id: u64, version: &'static str) -> String {
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    let status = StatusAnswer { version: version.to_owned(), ..StatusAnswer::default() };
-    let serve = move |mut io: TcpStream, status: Vec<u8>| async move {
-        let (_, hello) = read_frame(&mut io).await?;
-        let target = u64::from_be_bytes(hello[28..36].try_into().unwrap());
-        io.write_all(&Hello { cluster, sender: id, target, ..GOOD }.frame()).await.ok()?;
-        let mut header = [0; 16];
-        while io.read_exact(&mut header).await.is_ok() {
-            let mut response = frame(1, header[5], 1, &status);
-            response[8..16].copy_from_slice(&header[8..]);
-            io.write_all(&response).await.ok()?;
-        }
-        Some(())
-    };
-    tokio::spawn(async move {
-        while let Ok((io, _)) = listener.accept().await {
-            tokio::spawn(serve(io, status.encode_to_vec()));
-        }
-    });
-    address
+const UPGRADE_STEP: &str = "upgrade every member to 0.1.6 first";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hello_of_0_1_6_is_accepted_and_an_older_one_gets_the_upgrade_step() {
+    let (node, _pool) = plain().await;
+    let mut io = TcpStream::connect(&node.address).await.unwrap();
+    io.write_all(&Hello { protocols: (1, 2), ..GOOD }.frame()).await.unwrap();
+    let (role, answer) = read_frame(&mut io).await.unwrap();
+    assert_eq!((role, &answer[8..10]), (HELLO, &[2, 2][..]));
+
+    let member = Hello { protocols: (1, 1), ..GOOD };
+    let joining =
+        Hello { lane: Lane::Join as u8, cluster: [0; 16], sender: 0, target: 0, ..member };
+    for hello in [member, joining] {
+        let io = TcpStream::connect(&node.address).await.unwrap();
+        let text = is_refused(io, &hello, RefusalCode::Protocol).await;
+        assert!(text.contains(UPGRADE_STEP), "{text}");
+    }
 }
 
 #[tokio::test]
-async fn no_call_reaches_a_release_before_0_1_5() {
-    let pool = ConnectionPool::new(options(2, Security::Plain));
-    for (version, is_supported) in
-        [("0.1.0", false), ("0.1.4", false), ("", false), ("0.1.5", true)]
-    {
-        let (address, wait) =
-            (release_at(CLUSTER, 1, version).await, Wait::Deadline(Duration::from_secs(60)));
-        match pool.call(1, &address, Lane::Forward, kind::FORWARD, Vec::new(), wait).await {
-            Err(CallError::Refused { code: RefusalCode::Protocol, text }) if !is_supported => {
-                assert!(text.contains("upgrade every member to 0.1.5 first"), "{text}");
-            }
-            other => assert!(is_supported && other.is_ok(), "{version}: {other:?}"),
-        }
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn member_accepts_no_connection_from_a_release_before_0_1_5() {
-    let mut cluster = TestCluster::with(3, |options| options.raft_plaintext = true).await;
-    cluster.make_leader(1).await;
-    cluster.stop(2).await;
-    let hello = Hello {
-        cluster: ClusterFiles::load(&cluster.key_dir(1)).unwrap().unwrap().cluster_id,
-        ..GOOD
+async fn call_to_a_release_before_0_1_6_fails_with_the_upgrade_step() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    // Such a release accepts every hello that offers protocol 1, and no other.
+    let old = async {
+        let (mut io, _) = listener.accept().await.unwrap();
+        let (_, hello) = read_frame(&mut io).await.unwrap();
+        assert!(hello[8] > 1, "the hello offers protocol 1");
+        let code = (RefusalCode::Protocol as u16).to_be_bytes();
+        let refusal = [&code[..], b"no protocol in common"].concat();
+        io.write_all(&frame(0, 0, REFUSAL, &refusal)).await.unwrap();
     };
-    for (version, role) in [("0.1.4", REFUSAL), ("0.1.5", HELLO)] {
-        let raft_addr = release_at(hello.cluster, 2, version).await;
-        cluster
-            .node(1)
-            .consensus()
-            .register_peer(2, PeerAddress { raft_addr, ..Default::default() });
-        let mut io = TcpStream::connect(cluster.raft_addr(1)).await.unwrap();
-        io.write_all(&hello.frame()).await.unwrap();
-        assert_eq!(read_frame(&mut io).await.unwrap().0, role, "{version}");
-    }
+    let pool = ConnectionPool::new(options(2, Security::Plain));
+    let ((), answer) = tokio::join!(old, call(&pool, 1, &address, Lane::Forward, ECHO, b""));
+    let Err(CallError::Refused { code: RefusalCode::Protocol, text }) = answer else {
+        panic!("{answer:?}");
+    };
+    assert!(text.contains(UPGRADE_STEP), "{text}");
 }

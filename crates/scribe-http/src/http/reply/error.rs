@@ -454,7 +454,7 @@ impl ApiError {
         error.hint_if_any(hint).retry_after(1_000)
     }
 
-    /// A field index is being built. The commands of 0.1.5 tell that by `tree_size`.
+    /// A field index is being built. docs/api.md promises `tree_size` with this error.
     pub(crate) fn building(reason: impl Display, size: TreeSize) -> ApiError {
         ApiError::unavailable(reason).about_tree_size(size)
     }

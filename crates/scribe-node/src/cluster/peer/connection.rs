@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use super::certificates::PeerName;
 use super::frame::{
     Activity, ERROR_BODY_MAX, FrameError, FrameReader, Header, PROTOCOL, PROTOCOL_MIN, Role,
-    Totals, handshake_frame, parse_error,
+    Totals, UPGRADE_STEP, handshake_frame, parse_error,
 };
 use super::hello::{FloorExchange, HELLO_LENGTH_MAX, Hello};
 use super::outbox::{self, CallState, Outbox, Outgoing};
@@ -93,7 +93,6 @@ pub(crate) struct Connection {
     next_id: AtomicU64,
     opened: Instant,
     silent_max_ms: u64,
-    protocol: u8,
 }
 
 impl Drop for Connection {
@@ -128,7 +127,7 @@ impl Connection {
             .map_err(|why| CallError::unreachable(format!("{}: {why}", dial.address)))?;
         socket::prepare(&stream, dial.timeouts.progress());
         let activity = Arc::new(Activity::new(Arc::clone(totals)));
-        let (reader, writer, protocol) =
+        let (reader, writer) =
             timeout(dial.timeouts.handshake(), handshake(stream, dial, Arc::clone(&activity)))
                 .await
                 .map_err(|_| {
@@ -136,13 +135,12 @@ impl Connection {
                     let address = &dial.address;
                     CallError::unreachable(format!("{address} did not shake hands within {ms} ms"))
                 })??;
-        Ok(Self::start(reader, writer, protocol, activity, &dial.timeouts, open))
+        Ok(Self::start(reader, writer, activity, &dial.timeouts, open))
     }
 
     fn start(
         reader: FrameReader<Receiving>,
         writer: Sending,
-        protocol: u8,
         activity: Arc<Activity>,
         timeouts: &PeerTimeouts,
         open: Arc<AtomicU64>,
@@ -179,12 +177,7 @@ impl Connection {
             next_id: AtomicU64::new(1),
             opened: Instant::now(),
             silent_max_ms: timeouts.connect_ms,
-            protocol,
         }
-    }
-
-    pub(crate) fn has_first_protocol(&self) -> bool {
-        self.protocol == 1
     }
 
     pub(crate) fn stands(&self) -> bool {
@@ -442,7 +435,7 @@ async fn handshake(
     stream: TcpStream,
     dial: &Dial,
     activity: Arc<Activity>,
-) -> Result<(FrameReader<Receiving>, Sending, u8), CallError> {
+) -> Result<(FrameReader<Receiving>, Sending), CallError> {
     let (receiving, mut sending, certified): (Receiving, Sending, Option<PeerName>) =
         match &dial.tls {
             None => {
@@ -497,12 +490,18 @@ async fn handshake(
             if let Some(((floors, target), floor)) = exchange.zip(answer.floor) {
                 floors.check(target, floor).map_err(|(code, text)| refused(code, text))?;
             }
-            Ok((reader, sending, answer.protocol_max))
+            Ok((reader, sending))
         }
         Role::Refusal => {
             let body = reader.body(&header, ERROR_BODY_MAX, || ()).await.map_err(broken_frame)?;
             let (code, text) = parse_error(&body);
-            Err(refused(RefusalCode::from_number(code), text))
+            Err(match RefusalCode::from_number(code) {
+                // An older release cannot know the step.
+                RefusalCode::Protocol => {
+                    refused(RefusalCode::Protocol, format!("{text}; {UPGRADE_STEP}"))
+                }
+                code => refused(code, text),
+            })
         }
         _ => Err(CallError::unreachable("the other node did not reply with a hello")),
     }

@@ -22,9 +22,12 @@ use super::hello::HELLO_PROTOCOL;
 
 /// The protocol of this version. A change that an older node cannot read raises it.
 pub(crate) const PROTOCOL: u8 = 2;
-/// The oldest protocol that this version still speaks. [`super::release`] admits only the last release that has it.
-pub(crate) const PROTOCOL_MIN: u8 = 1;
-/// The protocol byte of each frame after the hellos. Protocols 1 and 2 have the same frames.
+/// The oldest protocol that this version still speaks. 0.1.6 was the first release to offer it.
+pub(crate) const PROTOCOL_MIN: u8 = 2;
+/// What an operator does about a member that offers only older protocols.
+pub(crate) const UPGRADE_STEP: &str = "if a member is older than 0.1.6, upgrade every member to 0.1.6 first, or stop all \
+    members and upgrade them together (docs/upgrading.md)";
+/// The protocol byte of each frame after the hellos. Protocol 2 has kept the frames of protocol 1.
 const FRAME_PROTOCOL: u8 = 1;
 
 pub(crate) const HEADER_LENGTH: usize = 16;

@@ -11,7 +11,8 @@ use tokio_util::sync::CancellationToken;
 use super::certificates::PeerName;
 use super::connection::{Receiving, Sending};
 use super::frame::{
-    Activity, FrameError, FrameReader, PROTOCOL, PROTOCOL_MIN, Role, handshake_frame, put_error,
+    Activity, FrameError, FrameReader, PROTOCOL, PROTOCOL_MIN, Role, UPGRADE_STEP, handshake_frame,
+    put_error,
 };
 use super::hello::{HELLO_LENGTH_MAX, Hello};
 use super::registry::Shared;
@@ -117,11 +118,6 @@ pub(crate) async fn greet(
         }
     };
     let protocol = hello.protocol_max.min(PROTOCOL);
-    if let (1, Some(sender)) = (protocol, sender)
-        && let Some(text) = shared.handler.release_refusal(sender).await
-    {
-        return Err(Refused { code: RefusalCode::Protocol, text, io: Some((reader, sending)) });
-    }
     let answer = Hello {
         protocol_min: protocol,
         protocol_max: protocol,
@@ -168,7 +164,7 @@ fn validate(
         return Err((
             RefusalCode::Protocol,
             format!(
-                "no protocol in common: {} to {} asked, allowed are {PROTOCOL_MIN} to {PROTOCOL}",
+                "no protocol in common: {} to {} asked, allowed are {PROTOCOL_MIN} to {PROTOCOL}; {UPGRADE_STEP}",
                 hello.protocol_min, hello.protocol_max
             ),
         ));

@@ -25,7 +25,6 @@ mod join;
 mod outbox;
 mod pool;
 pub(crate) mod registry;
-mod release;
 mod server;
 mod session;
 mod slot;
@@ -345,11 +344,6 @@ pub struct RemoteError {
 pub trait Handler: Send + Sync + 'static {
     /// Whether this node may connect. Called in the handshake, after certificate and hello were checked.
     fn admit(&self, sender: NodeId) -> Result<(), (RefusalCode, String)>;
-
-    /// Why an admitted node whose hello has protocol 1 is too old, if it is. Only a call to it can tell.
-    fn release_refusal(&self, _sender: NodeId) -> BoxFuture<'static, Option<String>> {
-        Box::pin(async { None })
-    }
 
     /// Answers one request. On the replication lane, a connection's requests are answered one after another; on all
     /// other lanes, side by side.

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::connection::{Connection, Dial, Patience};
 use super::frame::Totals;
-use super::{CallError, Lane, RefusalCode, release};
+use super::{CallError, Lane, RefusalCode};
 use crate::backoff::Backoff;
 use crate::world::task::spawn;
 
@@ -131,19 +131,14 @@ impl Slot {
         drop(inner);
         let (slot, target, dial) = (Arc::clone(self), Arc::clone(target), dial());
         spawn(async move {
-            let made = async {
-                let open = Arc::clone(&target.open);
-                let connection = Arc::new(Connection::dial(&dial, &target.totals, open).await?);
-                release::check(&connection, &dial).await?;
-                Ok(connection)
-            };
-            slot.settle(made.await, &target, &dial);
+            let made = Connection::dial(&dial, &target.totals, Arc::clone(&target.open)).await;
+            slot.settle(made, &target, &dial);
             drop(done);
         });
         Ok(Step::Wait(attempt))
     }
 
-    fn settle(&self, made: Result<Arc<Connection>, CallError>, target: &Target, dial: &Dial) {
+    fn settle(&self, made: Result<Connection, CallError>, target: &Target, dial: &Dial) {
         let mut inner = self.inner.lock();
         if matches!(inner.state, State::Gone) {
             return;
@@ -151,7 +146,7 @@ impl Slot {
         inner.state = match made {
             Ok(connection) => {
                 target.opened();
-                State::Open(connection)
+                State::Open(Arc::new(connection))
             }
             Err(error) => {
                 let until = inner.back_off(dial);

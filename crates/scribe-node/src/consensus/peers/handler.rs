@@ -1,19 +1,12 @@
 //! A [`ConsensusNode`] as the handler of a peer server: it answers Raft's messages, and refuses all others.
 
-use std::time::Duration;
-
 use futures::future::BoxFuture;
 
 use super::validator::AnswerError;
-use crate::cluster::messages::{code, kind};
-use crate::cluster::peer::{
-    CallError, Handler, Lane, RefusalCode, RemoteError, Request, Response, Wait,
-};
+use crate::cluster::messages::code;
+use crate::cluster::peer::{Handler, Lane, RefusalCode, RemoteError, Request, Response};
 use crate::consensus::{ConsensusNode, NodeId};
 use crate::limits;
-
-/// Well within the time that the sender allows for its handshake.
-const CALL_BACK: Wait = Wait::Deadline(Duration::from_secs(1));
 
 impl Handler for ConsensusNode {
     fn admit(&self, sender: NodeId) -> Result<(), (RefusalCode, String)> {
@@ -24,17 +17,6 @@ impl Handler for ConsensusNode {
             return Ok(());
         }
         Err((RefusalCode::Removed, no_member(sender)))
-    }
-
-    fn release_refusal(&self, sender: NodeId) -> BoxFuture<'static, Option<String>> {
-        let node = self.clone();
-        Box::pin(async move {
-            match node.call(sender, Lane::Control, kind::STATUS, Vec::new(), CALL_BACK).await {
-                Err(CallError::Refused { code: RefusalCode::Protocol, text }) => Some(text),
-                // A link may fail in one direction. This node's own calls are checked when they connect.
-                _ => None,
-            }
-        })
     }
 
     fn closed(&self, sender: NodeId) {
