@@ -154,7 +154,7 @@ def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="distance", description=__doc__)
     add = parser.add_argument
     add("scribe", type=os.path.abspath, help="a release build")
-    add("--release", default="3c786847", metavar="PATH_OR_COMMIT", help="the release to compare with [3c786847]")
+    add("--release", default="717ffcb6", metavar="PATH_OR_COMMIT", help="the release to compare with [717ffcb6]")
     add("--beside", nargs="*", choices=(RELEASE, ETCD), default=[RELEASE, ETCD], help="the other systems [both]")
     add("--delays", nargs="+", type=int, default=[0, 2, 10, 40], metavar="MS", help="round trips [0 2 10 40]")
     add("--rows", nargs="+", choices=ROWS, default=ROWS, metavar="ROW", help=f"some of {', '.join(ROWS)} [all]")

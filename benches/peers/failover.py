@@ -72,7 +72,7 @@ def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="failover", description=__doc__)
     add = parser.add_argument
     add("scribe", type=os.path.abspath, help="a release build")
-    add("--release", default="3c786847", metavar="PATH_OR_COMMIT", help="the release to compare with [3c786847]")
+    add("--release", default="717ffcb6", metavar="PATH_OR_COMMIT", help="the release to compare with [717ffcb6]")
     add("--delays", nargs="+", type=int, default=[0, 40], metavar="MS", help="round trips [0 40]")
     add("--kills", type=int, default=50, help="for Scribe and etcd [50]")
     add("--others", type=int, default=15, help="times of each other row [15]")
