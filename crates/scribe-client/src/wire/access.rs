@@ -144,6 +144,11 @@ pub struct AccessChanged {
     pub in_force: Vec<u64>,
     /// Members that did not answer: they follow the new rules once they have the entry.
     pub unsure: Vec<u64>,
+    /// Whether the archive has the changes. If not, they are in force, but a total loss would undo them. Absent if the
+    /// ledger has no archive.
+    #[schema(nullable = false)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archived: Option<bool>,
 }
 
 /// A principal and its id.
@@ -207,6 +212,11 @@ pub struct Access {
     /// Where clients reach the node that answers: its URL, and the fingerprint of its CA if it made one itself.
     #[serde(default)]
     pub server: String,
+    /// Whether the archive has every change of access, sign-in and erase permissions. Present only with `wait=archived`,
+    /// if the ledger has an archive.
+    #[schema(nullable = false)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archived: Option<bool>,
 }
 
 /// Answer to `GET /v1/access/self`: what the token in the request may do.

@@ -237,6 +237,7 @@ impl Rules {
                 .map(|(id, principal)| KnownPrincipal { id: *id, principal: (**principal).clone() })
                 .collect(),
             server: String::new(),
+            archived: None,
         }
     }
 }

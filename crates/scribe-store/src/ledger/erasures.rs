@@ -247,6 +247,13 @@ impl Erasures {
         self.rules.iter().filter_map(|index| self.get(*index))
     }
 
+    /// The newest entry that grants or ends a permission to erase.
+    pub fn newest_permission_change(&self) -> Option<LeafIndex> {
+        let heads = self.entries.heads_from(LeafIndex::FIRST).iter();
+        let grants = heads.filter(|head| matches!(head.erasure.action, Action::Allow { .. }));
+        grants.map(|grant| self.closed.by(grant.index).unwrap_or(grant.index)).max()
+    }
+
     /// The holds in force, each with its age.
     pub fn holds(&self) -> impl Iterator<Item = (&Logged, u64)> {
         self.rules().filter_map(|rule| match rule.erasure.action {

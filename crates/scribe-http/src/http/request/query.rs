@@ -118,6 +118,10 @@ impl<'a> Query<'a> {
         let names = allowed.each_ref().map(|(name, _)| *name);
         match allowed.into_iter().find(|(name, _)| *name == text) {
             Some((_, meaning)) => Ok(meaning),
+            None if N == 1 => Err(ApiError::invalid_argument(format!(
+                "{name} is {text:?}, allowed is {}",
+                names[0]
+            ))),
             None => Err(ApiError::invalid_argument(format!(
                 "{name} is {text:?}, allowed are {} and {}",
                 names[..N - 1].join(", "),
@@ -232,6 +236,14 @@ impl<'a> Query<'a> {
             ("archived", Wait::Archived),
         ];
         self.choice("wait", Wait::Appended, allowed)
+    }
+
+    /// `wait` of a read, for which only the archive can lag.
+    ///
+    /// # Errors
+    /// Any value but `archived`.
+    pub(crate) fn waits_for_archive(&self) -> Result<bool, ApiError> {
+        self.choice("wait", false, [("archived", true)])
     }
 
     /// `results=early`: the answer begins before the upload has ended.

@@ -14,13 +14,19 @@ use crate::http::reply::error::{ApiError, Reply, fresh, json_reply, json_with_st
 use crate::http::request::body::from_json;
 use crate::http::request::caller::Caller;
 use crate::http::request::operator::Operator;
+use crate::http::request::query::Query;
 use crate::limits;
 
 /// `GET /v1/access`
-pub(crate) async fn show(State(app): State<App>, operator: Operator) -> Reply {
+pub(crate) async fn show(State(app): State<App>, operator: Operator, request: Request) -> Reply {
+    let waits = Query::of(&request)?.waits_for_archive()?;
     operator.confirm(&app).await?;
     app.node.base().barrier().await?;
     let mut access = app.node.base().access().await?.to_wire();
+    if waits {
+        // Afterwards, so that the outcome covers the rules in the response.
+        access.archived = app.node.components().access.confirm_archived().await?;
+    }
     access.server = match &app.options.tls {
         // Behind a proxy that ends TLS, clients still use TLS.
         None if is_for_others(&app.options.http_addr) => {

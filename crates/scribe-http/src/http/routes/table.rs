@@ -230,7 +230,7 @@ pub(crate) const ROUTES: &[RouteSpec] = &[
         query: &[], headers: &[], body: Some((JSON, "LevelRequest")), status: StatusCode::OK, answer: (JSON, "Format") },
     RouteSpec { method: HttpMethod::Get, path: "/v1/access", id: "access", summary: "Who may do what",
         needs: Needs::Operator, purpose: Purpose::Other, label: Route::Other, serve: Some(|| get(access::show)),
-        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "Access") },
+        query: &["wait"], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "Access") },
     RouteSpec { method: HttpMethod::Post, path: "/v1/access", id: "change_access", summary: "Change who may do what; through the operator's socket alone",
         needs: Needs::Operator, purpose: Purpose::Other, label: Route::Other, serve: Some(|| post(access::change)),
         query: &[], headers: &[], body: Some((JSON, "AccessRequest")),

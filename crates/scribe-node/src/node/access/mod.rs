@@ -6,6 +6,7 @@ mod issuer_keys;
 pub mod reads;
 pub mod sign_in;
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -30,6 +31,7 @@ use super::{AppendError, Feature, ReadError};
 use crate::access::changes::{changes_rules, check_changes, encode_sign_in, parse_sign_in};
 use crate::access::rules::{Writer, encode, parse};
 use crate::access::sign_in::SignedIn;
+use crate::ledger::erasures::Erasures;
 use crate::limits;
 use crate::sequencer::job::Job;
 use crate::sequencer::permissions::invalid_change;
@@ -112,12 +114,45 @@ impl Access {
         Box::pin(self.change_access(request, sign_in, uid))
     }
 
+    /// Appends the changes, and waits for the other members and the archive.
     pub(crate) async fn change_access(
         &self,
         request: AccessRequest,
         sign_in: Vec<SignInChange>,
         uid: u32,
     ) -> Result<AccessChanged, AccessError> {
+        let asked = request.changes.len() + sign_in.len();
+        let entries = self.append_changes(request, sign_in, uid).await?;
+        let epoch = TreeSize::new(entries.end);
+        // Concurrently, because the two waits together could outlast a client's timeout.
+        let ((in_force, unsure), archived) =
+            tokio::join!(self.followers_of(epoch), self.archiving.confirm_archived(epoch));
+        // A removed member is not asked, and may still have its lease on the old rules.
+        if let Some(departure) = self.base.consensus.last_departure() {
+            tokio::time::sleep_until(departure + IN_FORCE_TIMEOUT).await;
+        }
+        let indexes = entries.take(asked).collect();
+        Ok(AccessChanged { indexes, epoch: epoch.get(), in_force, unsure, archived })
+    }
+
+    /// Waits until the archive holds every applied change of access, sign-in and erase permissions, and returns whether it
+    /// does. `None` if the ledger has no archive.
+    pub fn confirm_archived(&self) -> BoxFuture<'_, Result<Option<bool>, ReadError>> {
+        Box::pin(async move {
+            let epoch = self.base.access().await?.epoch();
+            let erase = self.base.with_erasures(Erasures::newest_permission_change)?;
+            let size = erase.map_or(epoch, |index| epoch.max(index.tree_size()));
+            Ok(self.archiving.confirm_archived(size).await)
+        })
+    }
+
+    /// Returns the indexes of the new entries. The last one may enable authentication without having been requested.
+    pub(crate) async fn append_changes(
+        &self,
+        request: AccessRequest,
+        sign_in: Vec<SignInChange>,
+        uid: u32,
+    ) -> Result<Range<u64>, AccessError> {
         let invalid = |rule: String| AppendError::Invalid { rule, hint: None };
         let AccessRequest { if_epoch, changes, keep_open } = request;
         let asked = changes.len() + sign_in.len();
@@ -166,18 +201,7 @@ impl Access {
         self.base.publish_soon(epoch);
         // Read replicas learn of the change only from the archive.
         self.archiving.ask_for(epoch);
-        let (in_force, unsure) = self.followers_of(epoch).await;
-        // A removed member is not asked, and may still have its lease on the old rules.
-        if let Some(departure) = self.base.consensus.last_departure() {
-            tokio::time::sleep_until(departure + IN_FORCE_TIMEOUT).await;
-        }
-        let first = appended.first.get();
-        Ok(AccessChanged {
-            indexes: (first..).take(asked).collect(),
-            epoch: epoch.get(),
-            in_force,
-            unsure,
-        })
+        Ok(appended.first.get()..epoch.get())
     }
 
     /// The members that have applied `size` entries, and those that have not within [`IN_FORCE_TIMEOUT`].

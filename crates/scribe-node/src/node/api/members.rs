@@ -44,7 +44,8 @@ impl Node {
     }
 
     /// Changes who may do what, for the operator of this machine with the user id `uid`. The first principal enables
-    /// authentication, unless the request says otherwise.
+    /// authentication, unless the request says otherwise. If the ledger has an archive, the call then waits up to 9 seconds
+    /// for it, and reports the outcome in [`AccessChanged::archived`].
     ///
     /// # Errors
     /// A change breaks a rule, another change came first, or a member's version does not know access entries.

@@ -140,6 +140,19 @@ impl Archiving {
         }
     }
 
+    /// For a change that is already in force: waits as [`Self::wait_archived`] does, and returns whether the archive holds
+    /// the first `size` leaves. `None` if the ledger has no archive.
+    pub async fn confirm_archived(&self, size: TreeSize) -> Option<bool> {
+        if self.base.is_read_replica() {
+            // All of its entries came from the archive.
+            return Some(true);
+        }
+        if !self.has_archive() {
+            return None;
+        }
+        Some(self.wait_archived(size).await.is_ok())
+    }
+
     /// Waits until the archive holds the first `size` leaves.
     ///
     /// # Errors

@@ -98,7 +98,8 @@ impl Node {
         let mut if_epoch = rules.epoch().get();
         for (changes, sign_in) in Vec::from_iter(identities.chain(principals)) {
             let request = AccessRequest { if_epoch, changes, keep_open: true };
-            if_epoch = self.inner.access.change_access(request, sign_in, 0).await?.epoch;
+            // There is no need to wait: the node is alone, and these repeat revocations that were archived.
+            if_epoch = self.inner.access.append_changes(request, sign_in, 0).await?.end;
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use scribe_client::wire::{
 use scribe_proof::query::counted;
 use serde::Deserialize;
 
-use super::change::{Changes, change_with_sign_in};
+use super::change::{Changes, Effect, archived, change_with_sign_in};
 use super::in_force;
 use super::issuers::{self, IdentityTable, IssuerTable};
 use super::permissions::sentence;
@@ -118,7 +118,7 @@ impl Wanted {
 
 /// # Errors
 /// The file is malformed, or breaks a rule.
-pub(super) async fn run(arguments: &Arguments, client: &Client) -> Result<(), Failure> {
+pub(super) async fn run(arguments: &Arguments, client: &Client) -> Result<Effect, Failure> {
     let path = &arguments.file;
     let wanted = Wanted::parse(&read_text(path, FILE_LENGTH_MAX)?, path.parent().unwrap_or(path))
         .map_err(|failure| Failure {
@@ -172,7 +172,10 @@ pub(super) async fn run(arguments: &Arguments, client: &Client) -> Result<(), Fa
     }
     issuers::warn_of_keys(&rules);
     wanted.issuers.iter().flatten().for_each(issuers::warn_of_short_life);
-    Ok(())
+    if arguments.dry_run {
+        return Ok(Effect::None);
+    }
+    Ok(Effect::Restriction { what: "the file", archived: archived(client, &changed).await? })
 }
 
 fn summary(changed: &AccessChanged, rules: Option<&SignInRules>) -> String {

@@ -21,6 +21,16 @@ use crate::world::World;
 const RACE_DEADLINE: Duration = Duration::from_secs(60);
 const PAUSE_MAX_MS: u64 = 500;
 
+/// What a subcommand has put in force, and whether the archive has it (`None` without an archive).
+pub(super) enum Effect {
+    /// The subcommand only reads.
+    None,
+    /// A total loss would only take this access away again. A rerun would not be harmless either, so the command succeeds.
+    Grant { what: &'static str, archived: Option<bool> },
+    /// A total loss could give access back, so the command succeeds only once this is archived.
+    Restriction { what: &'static str, archived: Option<bool> },
+}
+
 /// The changes of one transaction.
 #[derive(Debug, Default)]
 pub(super) struct Changes {
@@ -71,6 +81,29 @@ impl Changes {
     }
 }
 
+/// Whether the archive has the rules that a command wanted. If nothing was sent, an earlier run may have made the change
+/// without seeing it archived, so this waits again.
+pub(super) async fn archived(
+    client: &Client,
+    changed: &AccessChanged,
+) -> Result<Option<bool>, Failure> {
+    match changed.indexes.is_empty() {
+        true => wait_for_archive(client).await,
+        false => Ok(changed.archived),
+    }
+}
+
+/// Waits for the archive to hold all changes so far, including those of erase permissions.
+pub(super) async fn wait_for_archive(client: &Client) -> Result<Option<bool>, Failure> {
+    match client.access_when_archived().await {
+        Ok(access) => Ok(access.archived),
+        // During an upgrade, the node may still run 0.1.6, which does not report on the archive after a change either.
+        Err(error) if error.code() == Some(ErrorCode::UnknownParameter) => Ok(None),
+        Err(error) => Err(Failure::from(error)
+            .after("the rules are in force, but the node did not say whether they are archived")),
+    }
+}
+
 /// As [`change_with_sign_in`], for principals alone.
 pub(super) async fn change(
     client: &Client,
@@ -100,6 +133,7 @@ pub(super) async fn change_with_sign_in(
                 epoch: access.epoch,
                 in_force: vec![],
                 unsure: vec![],
+                archived: None,
             };
             return Ok((access, nothing));
         }

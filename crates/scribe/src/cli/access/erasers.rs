@@ -34,22 +34,25 @@ impl Erasers {
     }
 }
 
-/// Makes these the principal's permissions to erase, and no others.
-pub(super) async fn give(client: &Client, id: u64, names: &[String]) -> Result<(), Failure> {
+/// Makes these the principal's permissions to erase, and no others. Returns whether that changed any.
+pub(super) async fn give(client: &Client, id: u64, names: &[String]) -> Result<bool, Failure> {
     let held: Vec<(u64, Keys)> = Erasers::read(client).await?.of(id).collect();
     let mut wanted: Vec<Keys> = names.iter().map(|name| keys_of(name)).collect();
     wanted.sort();
     wanted.dedup();
+    let mut has_changed = false;
     // Permissions end first: after a failure the principal may do less, and never more.
     for (index, keys) in held.iter().filter(|(_, keys)| !wanted.contains(keys)) {
         send(client, &ErasureRequest::end(*index)).await?;
+        has_changed = true;
         say(format_args!("p{id} no longer erases {keys}"));
     }
     for keys in &wanted {
         if held.iter().all(|(_, held)| held != keys) {
             send(client, &ErasureRequest::allow(keys, id)).await?;
+            has_changed = true;
         }
         say(format_args!("p{id} erases {keys}"));
     }
-    Ok(())
+    Ok(has_changed)
 }

@@ -5,6 +5,7 @@ mod change;
 mod erasers;
 mod issuers;
 mod permissions;
+mod revoke;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -19,11 +20,12 @@ use scribe_client::wire::{
 use scribe_client::{Client, Token};
 use scribe_http::http::server::operators::SOCKET_FILE;
 
-use self::change::change;
+use self::change::{Effect, archived, change, wait_for_archive};
 use self::erasers::Erasers;
 use self::permissions::{Permissions, sentence};
 use super::args::{OutputArgs, read_key, socket_client};
-use super::output::{Failure, Output, print_raw, say, show_key, show_time};
+use super::common::archived::{expect_archived_with, unarchived};
+use super::output::{Failure, Output, print_raw, say, shell_word, show_key, show_time};
 use super::settings::{self, Flags};
 use crate::access::reach::{may_read, may_write};
 use crate::world::World;
@@ -36,6 +38,9 @@ use crate::world::World;
 /// name of a service rather than a person.
 ///
 /// All subcommands connect to the local node that uses --key-dir, and must be run as that node's user or as root.
+///
+/// A change takes effect immediately, and then waits for the ledger's archive, if it has one. If the archive does not
+/// confirm it, revoke, change, apply, close and public exit with code 2; rerun the command to wait again.
 #[derive(Debug, clap::Args)]
 #[command(
     disable_help_subcommand = true,
@@ -165,7 +170,7 @@ impl From<Level> for Public {
 }
 
 /// # Errors
-/// No node runs here, a rule is broken (exit 1), or there is no leader.
+/// No node runs here, a rule is broken (exit 1), there is no leader, or the change is not archived.
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let of_server = super::args::key_dir_of_server().filter(|_| arguments.config.is_none());
     let key_dir = arguments.key_dir.or(of_server).map(|key_dir| ("key_dir", key_dir));
@@ -183,15 +188,29 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 .hint("only the node's own user or root can change permissions"),
         });
     }
-    let client = socket_client(&socket)?;
-    match arguments.verb {
+    let server = shell_word(format_args!("unix:{}", socket.display()));
+    let status = format!("scribe archive status --server {server}");
+    match carry_out(arguments.verb, &socket_client(&socket)?).await? {
+        Effect::Restriction { what, archived } => {
+            return expect_archived_with(archived, what, &status);
+        }
+        Effect::Grant { what, archived: Some(false) } => {
+            say(format_args!("warning: {}\nhint: `{status}` shows why", unarchived(what)));
+        }
+        Effect::Grant { .. } | Effect::None => {}
+    }
+    Ok(())
+}
+
+async fn carry_out(verb: Verb, client: &Client) -> Result<Effect, Failure> {
+    match verb {
         Verb::Add { name, permissions, token, keep_open } => {
             let mut principal = Principal { name, ..Principal::default() };
             permissions.give(&mut principal);
             let (secret, stored) = new_token(&token)?;
             principal.tokens.push(stored.clone());
             let add = |_: &Access| Ok(vec![AccessChange::Add(principal.clone())]);
-            let (access, changed) = change(&client, keep_open, add).await?;
+            let (access, changed) = change(client, keep_open, add).await?;
             let (name, said) = (&principal.name, sentence(&principal));
             let closes = !access.closed && !keep_open;
             print_token(&secret, &token, &access).map_err(|failure| {
@@ -210,27 +229,37 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
                     "authentication is now enabled: every request needs a token, even from this machine",
                 );
             }
-            match permissions.erase.is_empty() {
-                true => Ok(()),
-                false => give_erase(&client, id, name, &permissions).await,
-            }
+            let archived = match permissions.erase.is_empty() {
+                true => changed.archived,
+                false => give_erase(client, (id, name), &permissions, &changed).await?,
+            };
+            Ok(Effect::Grant {
+                what: if closes { "authentication" } else { "the new principal" },
+                archived,
+            })
         }
         Verb::Change { name, permissions } => {
             let (mut said, mut found) = (String::new(), 0);
-            let (_, changed) = change(&client, true, |access| {
-                let (id, mut principal) = find(access, &name)?;
+            let (_, changed) = change(client, true, |access| {
+                let (id, before) = find(access, &name)?;
+                let mut principal = before.clone();
                 permissions.give(&mut principal);
                 (said, found) = (format!("p{id} is {}", sentence(&principal)), id);
-                Ok(vec![AccessChange::Set { id, principal }])
+                Ok(Vec::from_iter(
+                    (principal != before).then_some(AccessChange::Set { id, principal }),
+                ))
             })
             .await?;
             say(said);
-            say(in_force(&changed));
-            give_erase(&client, found, &name, &permissions).await
+            if !changed.indexes.is_empty() {
+                say(in_force(&changed));
+            }
+            let archived = give_erase(client, (found, &name), &permissions, &changed).await?;
+            Ok(Effect::Restriction { what: "the change", archived })
         }
         Verb::Token { name, token } => {
             let (secret, stored) = new_token(&token)?;
-            let (access, changed) = change(&client, true, |access| {
+            let (access, changed) = change(client, true, |access| {
                 let (id, mut principal) = find(access, &name)?;
                 // Tokens that have ended must not count against the limit.
                 let now_ms = World::real().now_ms();
@@ -248,12 +277,13 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             })?;
             say(format_args!("the new token is {name}/{}", short(&stored)));
             say(in_force(&changed));
-            Ok(())
+            Ok(Effect::Grant { what: "the new token", archived: changed.archived })
         }
-        Verb::Revoke { name } => revoke(&client, &name).await,
+        Verb::Revoke { name } => revoke::run(client, &name).await,
         Verb::List { output } => {
-            let (access, erasers) = (client.access().await?, Erasers::read(&client).await?);
-            list(&access, &erasers, &client.sign_in_rules().await?, Output::new(output.output))
+            let (access, erasers) = (client.access().await?, Erasers::read(client).await?);
+            list(&access, &erasers, &client.sign_in_rules().await?, Output::new(output.output))?;
+            Ok(Effect::None)
         }
         Verb::Can { name, action, key } => {
             let (id, principal) = find(&client.access().await?, &name)?;
@@ -262,19 +292,29 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 Action::Read => (may_read(&principal, &key), "read"),
                 Action::Write => (may_write(&principal, &key), "write"),
                 Action::Erase => {
-                    (Erasers::read(&client).await?.of(id).any(|(_, keys)| keys.has(&key)), "erase")
+                    (Erasers::read(client).await?.of(id).any(|(_, keys)| keys.has(&key)), "erase")
                 }
             };
             let key = show_key(&key);
             match may {
-                true => print_raw(format!("yes: `{name}` may {verb} `{key}`\n")),
+                true => {
+                    print_raw(format!("yes: `{name}` may {verb} `{key}`\n")).map(|()| Effect::None)
+                }
                 false => Err(Failure::user(format!("no: `{name}` may not {verb} `{key}`"))),
             }
         }
-        Verb::Log { output } => log(&client, Output::new(output.output)).await,
-        Verb::Apply(arguments) => apply::run(&arguments, &client).await,
-        Verb::Public { level } => set_ledger(&client, None, Some(level.into())).await,
-        Verb::Close => set_ledger(&client, Some(true), None).await,
+        Verb::Log { output } => {
+            log(client, Output::new(output.output)).await.map(|()| Effect::None)
+        }
+        Verb::Apply(arguments) => apply::run(&arguments, client).await,
+        Verb::Public { level } => {
+            let archived = set_ledger(client, None, Some(level.into())).await?;
+            Ok(Effect::Restriction { what: "the public level", archived })
+        }
+        Verb::Close => {
+            let archived = set_ledger(client, Some(true), None).await?;
+            Ok(Effect::Restriction { what: "authentication", archived })
+        }
         Verb::Open { yes } => {
             if !yes {
                 return Err(Failure::user(
@@ -282,39 +322,50 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 )
                 .hint("use --yes to disable authentication anyway"));
             }
-            set_ledger(&client, Some(false), None).await
+            let archived = set_ledger(client, Some(false), None).await?;
+            Ok(Effect::Grant { what: "the change", archived })
         }
     }
 }
 
+/// Sets a principal's erase permissions after its other ones, which `changed` reports. Returns whether all are archived.
 async fn give_erase(
     client: &Client,
-    id: u64,
-    name: &str,
+    (id, name): (u64, &str),
     permissions: &Permissions,
-) -> Result<(), Failure> {
-    erasers::give(client, id, &permissions.erase).await.map_err(|failure| {
+    changed: &AccessChanged,
+) -> Result<Option<bool>, Failure> {
+    let has_changed = erasers::give(client, id, &permissions.erase).await.map_err(|failure| {
         failure
             .after(format!(
                 "`{name}` has its other permissions, but the erase permissions were not set"
             ))
             .hint(format!("to retry, run `scribe access change {name}` with all its permissions"))
-    })
+    })?;
+    // After one wait has failed, another would only delay the error.
+    match has_changed && changed.archived == Some(true) {
+        true => wait_for_archive(client).await,
+        false => archived(client, changed).await,
+    }
 }
 
-/// Enables or disables authentication, or sets what is public. What is `None` stays.
+/// Enables or disables authentication, or sets what is public. What is `None` stays. Returns whether that is archived.
 async fn set_ledger(
     client: &Client,
     closed: Option<bool>,
     public: Option<Public>,
-) -> Result<(), Failure> {
+) -> Result<Option<bool>, Failure> {
     let (_, changed) = change(client, true, |access| {
         let (closed, public) = (closed.unwrap_or(access.closed), public.unwrap_or(access.public));
-        Ok(vec![AccessChange::Ledger { closed, public }])
+        let differs = (closed, public) != (access.closed, access.public);
+        Ok(Vec::from_iter(differs.then_some(AccessChange::Ledger { closed, public })))
     })
     .await?;
-    say(in_force(&changed));
-    Ok(())
+    match changed.indexes.is_empty() {
+        true => say("nothing changes"),
+        false => say(in_force(&changed)),
+    }
+    archived(client, &changed).await
 }
 
 fn find(access: &Access, name: &str) -> Result<(u64, Principal), Failure> {
@@ -376,58 +427,6 @@ fn in_force(changed: &AccessChanged) -> String {
             unsure.join(", ")
         ),
     }
-}
-
-async fn revoke(client: &Client, name: &str) -> Result<(), Failure> {
-    let name = match name.parse::<Token>() {
-        Ok(token) => &name_of(&client.access().await?, &token)?,
-        Err(_) if name.starts_with("eyJ") && Token::find_in(name).is_ok() => {
-            return Err(Failure::user("a single JWT cannot be revoked: it is valid until it expires")
-                .hint("`scribe access apply` without its identity, or without the key that signed it, ends it at once"));
-        }
-        Err(_) => name,
-    };
-    let (_, changed) = change(client, true, |access| Ok(vec![revocation(access, name)?])).await?;
-    say(in_force(&changed));
-    if !changed.unsure.is_empty() {
-        say("until then a node that is cut off still answers reads with ?consistency=stale");
-    }
-    Ok(())
-}
-
-/// NAME/TOKEN of a token.
-fn name_of(access: &Access, token: &Token) -> Result<String, Failure> {
-    let name = access.principals.iter().find_map(|KnownPrincipal { principal, .. }| {
-        let stored = principal.tokens.iter().find(|stored| stored.sha256 == token.hash().into())?;
-        Some(format!("{}/{}", principal.name, short(stored)))
-    });
-    let name = name.ok_or_else(|| {
-        Failure::user("no principal has this token")
-            .hint("it is revoked already, or it is of another ledger")
-    })?;
-    say(format_args!("that token is {name}"));
-    Ok(name)
-}
-
-/// The change that ends a principal or, for NAME/TOKEN, one of its tokens.
-fn revocation(access: &Access, name: &str) -> Result<AccessChange, Failure> {
-    let (name, token) = match name.split_once('/') {
-        Some((name, token)) => (name, Some(token)),
-        None => (name, None),
-    };
-    let (id, mut principal) = find(access, name)?;
-    Ok(match token {
-        None => AccessChange::Remove { id },
-        Some(token) => {
-            let before = principal.tokens.len();
-            principal.tokens.retain(|known| short(known) != token);
-            if principal.tokens.len() == before {
-                return Err(Failure::user(format!("`{name}` has no token `{token}`"))
-                    .hint("`scribe access list` shows the tokens"));
-            }
-            AccessChange::Set { id, principal }
-        }
-    })
 }
 
 /// The name of a token in commands.

@@ -1,5 +1,6 @@
 //! What several commands share. No command imports another command.
 
+pub(super) mod archived;
 pub(super) mod describing;
 pub(super) mod draft;
 pub(super) mod erasure;

@@ -96,6 +96,7 @@ fn describe(operation: &str, name: &str) -> Option<(ValueType, &'static str)> {
         ("value", _) => (Text, "The text that the field must have."),
         ("values", _) => (Flag, "Includes the values."),
         ("values_below", _) => (Text, "Only the entries of this key, or below this name that ends in /, have their value, salt and metadata."),
+        ("wait", "access") => (Choice(&["archived"]), "Waits up to 9 seconds for the archive to hold every change of access, and adds `archived`."),
         ("wait", _) => (Choice(&["appended", "published", "archived"]), "Waits for the disks of a majority, for a signed checkpoint, or for the archive."),
         ("whole", _) => (Flag, "Refuses the request if an event would be stored in pieces."),
         ("Content-Encoding", _) => (Choice(&["identity", "gzip", "zstd"]), "How the body is compressed."),
