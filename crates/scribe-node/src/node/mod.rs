@@ -69,6 +69,7 @@ pub use self::proving::search::{Chart, Found, Paging, SearchError};
 pub use self::reading::{At, Consistency};
 pub use self::rotation::Rotated;
 pub use self::start::beginning::IMPORTING_FILE;
+pub use self::start::founding::expect_available_archive;
 pub use self::stats::RepairStats;
 pub use self::stats::ScrubStats;
 pub use crate::store::Entry;

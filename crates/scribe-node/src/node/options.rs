@@ -198,6 +198,19 @@ pub enum StartError {
         /// What to do.
         hint: String,
     },
+    /// The node would create a ledger, but its archive belongs to another one.
+    #[error(
+        "cannot create a new ledger: {url} is the archive of another ledger{}",
+        origin.as_ref().map_or(String::new(), |origin| format!(", `{}`", origin.escape_debug()))
+    )]
+    OtherLedger {
+        /// The archive.
+        url: String,
+        /// The other ledger's name. `None` if the archive has lost the object that records it.
+        origin: Option<String>,
+        /// Whether a restore needs the archive's keys.
+        is_encrypted: bool,
+    },
     /// The Raft core does not start.
     #[error(transparent)]
     Consensus(#[from] ConsensusError),
@@ -219,6 +232,9 @@ impl StartError {
             Self::Store(error) => error.hint(),
             Self::Keys(error) => error.hint(),
             Self::Identity { hint, .. } | Self::NotNow { hint, .. } => Some(hint.clone()),
+            Self::OtherLedger { .. } => Some(
+                "to continue that ledger, run `scribe restore`; for a new ledger, set `archive` to an empty location".to_owned(),
+            ),
             Self::Files(FilesError::Key(error)) => error.hint(),
             Self::Genesis(AppendError::DiskFull { .. }) => {
                 Some("free some space, or lower the reserve: --disk-reserve 16MiB".to_owned())

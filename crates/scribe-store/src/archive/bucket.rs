@@ -6,6 +6,7 @@ mod encrypted;
 mod environment;
 pub(crate) mod listing;
 mod owner;
+mod permissions;
 mod ranges;
 
 use std::collections::BTreeSet;
@@ -41,6 +42,7 @@ use crate::compress::format::{Compression, Head};
 use crate::limits;
 use crate::world::{World, blocking};
 
+pub use self::owner::Occupant;
 pub use super::service::{BucketStats, Lock};
 
 /// Name of the object that says whose archive this is.
@@ -382,6 +384,9 @@ impl Bucket {
     /// The store refused, or did not answer: the object may exist.
     pub async fn create(&self, name: &str, bytes: Bytes) -> Result<bool, BucketError> {
         self.expect_directory().await?;
+        if Place::parse(name).is_some() {
+            self.create_log_directory().await?;
+        }
         let bytes = self.encoded(name, bytes, None).await?;
         match self.put(name, bytes.clone(), PutMode::Create.into()).await {
             Err(Error::AlreadyExists { .. }) if Place::parse(name).is_none() => Ok(false),

@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::args::{ClientArgs, OutputArgs, SettingArgs};
 use super::common::files::read_checkpoint;
 use super::common::serving::archive::{open_existing, warn_if_moved};
-use super::output::{Failure, Output, ProgressUnit, long_progress, say, show_in};
+use super::output::{Failure, Output, ProgressUnit, long_progress, say, shell_word, show_in};
 use crate::archive::Bucket;
 use crate::archive::ahead::ReadAhead;
 use crate::archive::bucket::{CHECKPOINT, OWNER_NAME};
@@ -58,6 +58,8 @@ enum Verb {
     /// object. No running node is required. The command also lists the keys needed to decrypt the archive, and any
     /// erased values that are still present (exit code 3 if the ledger has reported their erasure as complete). If the
     /// ledger contains erasures, the archive is read twice.
+    ///
+    /// It also exits with code 3 if `log/` in an unencrypted file:// archive has permissions for other users.
     #[command(after_help = "Example: test a new bucket before using it
   $ scribe archive check s3://my-bucket/ledger")]
     Check {
@@ -341,7 +343,12 @@ async fn check_whole(bucket: &Bucket, demands: Demands, output: Output) -> Resul
         true => "\nits tiles for auditors were not read: `scribe audit` checks them",
         false => "",
     };
-    let verdict = if values.left_after_done == 0 { "is good" } else { "has erased values" };
+    let exposed = bucket.exposed_log().await?;
+    let verdict = match (values.left_after_done, &exposed) {
+        (0, None) => "is good",
+        (0, Some(_)) => "is intact, but not private",
+        _ => "has erased values",
+    };
     output.print(
         format!(
             "{url} {verdict}: {} entries of {}, {} bytes; root hash {}{tiles}{keys}{locked}{erased}",
@@ -363,10 +370,16 @@ async fn check_whole(bucket: &Bucket, demands: Demands, output: Output) -> Resul
         },
     )?;
     match values.left_after_done {
-        0 => Ok(()),
+        0 => exposed.map_or(Ok(()), |log| Err(exposed_failure(&log))),
         left => Err(Failure::verification(format!("{url} still has {left} values whose erasure the ledger has reported done"))
             .hint("objects were put back, or copied before the erasure: `scribe archive erase` removes the values")),
     }
+}
+
+fn exposed_failure(log: &Path) -> Failure {
+    Failure::verification(format!("`{}` contains every value, and has permissions for other users", log.display()))
+        .hint(format!("as its owner, run `chmod o= {}`", shell_word(log.display())))
+        .hint("if the share ignores that, change its mount options or encrypt the archive (docs/archive.md)")
 }
 
 /// When the first object that a restore needs can be deleted. Fails if that is possible now.

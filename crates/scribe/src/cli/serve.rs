@@ -14,7 +14,7 @@ use scribe_http::http::{self, HttpTls};
 
 use super::args::SettingArgs;
 use super::common::serving::certificates::{Certificates, load_tls};
-use super::common::serving::node::{node_options, scheme, start_node};
+use super::common::serving::node::{node_options, scheme, serve_failure};
 use super::common::serving::signals::{hangup_signal, stop_signal};
 use super::log_lines;
 use super::logging::start_logging;
@@ -110,7 +110,7 @@ pub(crate) async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     let options_of_node = options.clone();
     let archive_keys = options.archive.as_ref().and_then(|archive| archive.bucket.keys().cloned());
     let is_new = !options.key_dir.join(LEDGER_KEY_FILE).exists();
-    let node = start_node(options).await?;
+    let node = Node::start(options).await.map_err(|error| serve_failure(&error, &config))?;
     if config.http_tls_auto {
         // Only now: a node joins with an empty key directory.
         http_options.tls = Some(own_certificate(&config, &http_options.http_addr)?);

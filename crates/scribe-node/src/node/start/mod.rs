@@ -5,6 +5,7 @@
 
 pub(super) mod beginning;
 mod consensus_alone;
+pub(super) mod founding;
 pub(super) mod opening;
 pub(super) mod restriction;
 
@@ -18,6 +19,7 @@ use parking_lot::Mutex;
 use scribe_proof::index::TreeSize;
 
 use self::beginning::{check_keys, check_not_older, identity, open_keys, refuse_unfinished_import};
+use self::founding::{expect_available_archive, is_founder};
 use self::opening::{OpenStore, open_store};
 use super::access::{Access, admission, sign_in};
 use super::archiving::{
@@ -58,6 +60,7 @@ use crate::sequencer::clock::LedgerTime;
 use crate::sequencer::current_rules::CurrentRules;
 use crate::sequencer::{DiskSpace, Preparer, Sequencer};
 use crate::store::lock::DirLock;
+use crate::store::paths::LOG_DIR;
 use crate::store::view::index::IndexKind;
 use crate::store::view::options::OpenReport;
 use crate::store::{RestoreRule, Store};
@@ -93,13 +96,16 @@ struct StartConditions {
 
 impl StartConditions {
     fn of(options: &NodeOptions, Opened { store, files, .. }: &Opened) -> Self {
-        let is_new = store.log().last().is_none() && store.applied().last_log_id.is_none();
         Self {
             is_alone: files.is_none(),
-            began_ledger: is_new && files.as_ref().is_none_or(|files| !files.joined),
+            began_ledger: is_empty(store) && files.as_ref().is_none_or(|files| !files.joined),
             was_restored: restore::is_pending(options),
         }
     }
+}
+
+fn is_empty(store: &Store) -> bool {
+    store.log().last().is_none() && store.applied().last_log_id.is_none()
 }
 
 /// The archives to which this node may evict segments.
@@ -623,6 +629,14 @@ async fn open(
     files: Option<ClusterFiles>,
 ) -> Result<Opened, StartError> {
     let identity = identity(options, &*disk, files.as_ref())?;
+    let (is_founder, own) = (is_founder(options, files.as_ref()), Some(identity.cluster_id));
+    let was_opened = disk.exists(&options.data_dir.join(LOG_DIR));
+    let was_opened =
+        was_opened.map_err(|error| options.disk_error("look for the log in", error))?;
+    if is_founder && !was_opened {
+        // Before the first file is written, so that `scribe restore` finds the directory empty.
+        expect_available_archive(options, own).await?;
+    }
     let signed = match &files {
         Some(files) => files.signed_here()?,
         None => None,
@@ -638,7 +652,12 @@ async fn open(
         crate::world::blocking::run(move || open_store(&moved, disk, index, identity, resync))
             .await
             .map_err(stopped)??;
-    if let Err(error) = evicted_to::expect_same(options, &store).await {
+    // An earlier start, perhaps with other settings, may have ended before the ledger began.
+    let checked = match is_founder && was_opened && is_empty(&store) {
+        true => expect_available_archive(options, own).await,
+        false => evicted_to::expect_same(options, &store).await,
+    };
+    if let Err(error) = checked {
         store.shutdown();
         return Err(error);
     }

@@ -5,9 +5,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 
 use super::{Bucket, BucketError, Form, OWNER_NAME, Owner};
+use crate::archive::cursor::Place;
 use crate::archive::note_text::{ERASED_NAME, ErasedNote};
 use crate::codec::{hex, parse_hex};
 use crate::ledger::level::{Feature, FormatLevel, NEWER_HINT};
+use crate::store::segment::format::SegmentHeader;
 
 /// Name of the object with which an empty place is tried.
 const PROBE_NAME: &str = "probe";
@@ -15,6 +17,17 @@ const PROBE_NAME: &str = "probe";
 const OWNER_FORMAT: &str = "scribe-archive/v";
 /// Its fourth line, in an encrypted archive.
 const ENCRYPTION: &str = "encryption cobblestone-256";
+
+/// The ledger whose objects a location holds, as far as that is known without the archive's keys.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Occupant {
+    /// `None` if the store has lost the object `ledger`.
+    pub origin: Option<String>,
+    /// `None` if it has also lost the beginning of the log.
+    pub cluster_id: Option<[u8; 16]>,
+    /// Whether the log is encrypted.
+    pub is_encrypted: bool,
+}
 
 impl Owner {
     fn to_text(&self, level: FormatLevel, encrypted: bool) -> String {
@@ -46,6 +59,34 @@ impl Bucket {
     /// The store does not answer, the place is used for something else, or the archive needs a newer version.
     pub async fn owner(&self) -> Result<Option<Owner>, BucketError> {
         Ok(self.owner_and_level().await?.map(|(owner, _)| owner))
+    }
+
+    /// As [`Bucket::owner`], but whatever keys this bucket has, and also if only the log is left. Writes nothing.
+    ///
+    /// # Errors
+    /// As [`Bucket::owner`].
+    pub async fn occupant(&self) -> Result<Option<Occupant>, BucketError> {
+        if let Some((Owner { origin, cluster_id }, _, form)) = self.read_owner().await? {
+            let is_encrypted = form != Form::Plain;
+            return Ok(Some(Occupant {
+                origin: Some(origin),
+                cluster_id: Some(cluster_id),
+                is_encrypted,
+            }));
+        }
+        let Some(form) = self.form_of_pieces().await? else { return Ok(None) };
+        let cluster_id = match form {
+            Form::Encrypted(cluster_id) => Some(cluster_id),
+            Form::Plain => {
+                let first = Place { segment: 0, offset: 0 }.name();
+                let piece = match self.with_keys(None).read(&first).await {
+                    Err(error) if error.is_damage() => None,
+                    read => read?,
+                };
+                piece.and_then(|piece| Some(SegmentHeader::parse(&piece).ok()?.cluster_id))
+            }
+        };
+        Ok(Some(Occupant { origin: None, cluster_id, is_encrypted: form != Form::Plain }))
     }
 
     /// Makes older programs refuse the archive. Call it before frames of this level are sent.
@@ -101,7 +142,8 @@ impl Bucket {
     }
 
     /// Claims the place for a ledger, and checks that the store can hold an archive: creating an object again must fail.
-    /// A new archive begins at `level`, because a write-once store refuses [`Bucket::raise`].
+    /// A new archive begins at `level`, because a write-once store refuses [`Bucket::raise`]. In a directory, it also removes
+    /// other users' permissions from `log/`.
     ///
     /// # Errors
     /// The place is another ledger's, the store ignores the condition, refuses, or does not answer.
@@ -129,6 +171,7 @@ impl Bucket {
                 text
             }
         };
+        self.make_log_private().await;
         // The place may have been another ledger's when this bucket first read it.
         self.take_form_of(owner);
         self.known

@@ -17,11 +17,12 @@ use tokio::time::Instant;
 use super::children::{self, Ended, Node};
 use super::seeds::{self, Members};
 use crate::cli::args::{SettingArgs, TrustArgs, socket_client};
-use crate::cli::common::serving::node::scheme;
+use crate::cli::common::serving::node::{node_options, scheme, serve_failure};
 use crate::cli::common::serving::signals::stop_signal;
 use crate::cli::output::{Failure, print_raw, say, shell_word};
 use crate::cli::settings::Config;
 use crate::cluster::files;
+use crate::node::expect_available_archive;
 use crate::world::World;
 
 /// Default number of nodes: the fewest that tolerate a failure.
@@ -93,7 +94,7 @@ fn config_of(program: &clap::Command, flags: &[String]) -> Result<Config, Failur
 pub(crate) async fn run(arguments: Arguments, program: &clap::Command) -> Result<(), Failure> {
     // First, so that a signal while nodes start is not lost.
     let stop = stop_signal()?;
-    let members = prepare(&arguments)?;
+    let members = prepare(&arguments, program).await?;
     if let Some(warning) = seeds::warn_even(members.len()) {
         say(format_args!("warning: {warning}"));
     }
@@ -101,10 +102,7 @@ pub(crate) async fn run(arguments: Arguments, program: &clap::Command) -> Result
     let mut cluster = Running { members: BTreeMap::new(), nodes: BTreeMap::new(), ended };
     let mut all_flags = Vec::new();
     for (id, address) in members {
-        let mut flags = seeds::flags(&seeds::node_dir(&arguments.data_dir, id), &address);
-        // A settings file may have these for one node. They must not apply to all nodes.
-        flags.extend(["--join=", "--raft-listen=", "--http-advertise-addr="].map(str::to_owned));
-        flags.extend(arguments.settings.iter().cloned());
+        let flags = flags_of(&arguments, id, &address);
         // Parsed here first, so that a mistake is reported once, before any node runs.
         let config = config_of(program, &flags)?;
         let url = format!("{}://{}", scheme(&config), address.http_addr);
@@ -143,8 +141,17 @@ pub(crate) async fn run(arguments: Arguments, program: &clap::Command) -> Result
     outcome
 }
 
+/// The flags of one node's `scribe serve`.
+fn flags_of(arguments: &Arguments, id: NodeId, address: &PeerAddress) -> Vec<String> {
+    let mut flags = seeds::flags(&seeds::node_dir(&arguments.data_dir, id), address);
+    // A settings file may have these for one node. They must not apply to all nodes.
+    flags.extend(["--join=", "--raft-listen=", "--http-advertise-addr="].map(str::to_owned));
+    flags.extend(arguments.settings.iter().cloned());
+    flags
+}
+
 /// The voters to start: those in the directory, or new ones.
-fn prepare(arguments: &Arguments) -> Result<Members, Failure> {
+async fn prepare(arguments: &Arguments, program: &clap::Command) -> Result<Members, Failure> {
     let dir = &arguments.data_dir;
     let found = seeds::find(dir)?;
     let members: Members = found
@@ -152,7 +159,7 @@ fn prepare(arguments: &Arguments) -> Result<Members, Failure> {
         .filter_map(|files| Some((files.node_id, files.members.get(&files.node_id)?.clone())))
         .collect();
     if found.is_empty() {
-        return create(arguments);
+        return create(arguments, program).await;
     }
     for id in found.keys().filter(|id| !members.contains_key(id)) {
         say(format_args!(
@@ -182,7 +189,7 @@ fn prepare(arguments: &Arguments) -> Result<Members, Failure> {
     Ok(members)
 }
 
-fn create(arguments: &Arguments) -> Result<Members, Failure> {
+async fn create(arguments: &Arguments, program: &clap::Command) -> Result<Members, Failure> {
     let count = arguments.nodes.unwrap_or(NODES_DEFAULT);
     seeds::check_count(count)?;
     // All ports stay bound until the last is found, so that none is found twice.
@@ -212,6 +219,12 @@ fn create(arguments: &Arguments) -> Result<Members, Failure> {
             raft_addr: hold(arguments.base_raft_port)?,
         };
         members.insert(position as NodeId + 1, address);
+    }
+    // The nodes check this too, but only after their keys have been written.
+    if let Some((id, address)) = members.first_key_value() {
+        let config = config_of(program, &flags_of(arguments, *id, address))?;
+        let checked = expect_available_archive(&node_options(&config)?, None).await;
+        checked.map_err(|error| serve_failure(&error, &config))?;
     }
     let dir = &arguments.data_dir;
     let origin = arguments.origin.as_deref();

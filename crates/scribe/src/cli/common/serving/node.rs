@@ -3,13 +3,14 @@
 use scribe_node::consensus::ConsensusOptions;
 
 use super::archive::archive_options;
-use crate::cli::output::{Failure, OWNER_HINT, is_forbidden};
+use crate::cli::output::{Failure, OWNER_HINT, is_forbidden, shell_word};
 use crate::cli::settings::Config;
 use crate::cluster::files::FilesError;
 use crate::cluster::peer::PeerTimeouts;
 use crate::node::Node;
 use crate::node::options::{NodeOptions, StartError};
 use crate::store::error::StoreError;
+use crate::store::paths::LOG_DIR;
 use crate::world::descriptors::Descriptors;
 
 pub(crate) async fn start_node(options: NodeOptions) -> Result<Node, Failure> {
@@ -19,7 +20,9 @@ pub(crate) async fn start_node(options: NodeOptions) -> Result<Node, Failure> {
 pub(crate) fn start_failure(error: &StartError) -> Failure {
     let failure = match error {
         // Directories that do not belong together, or lost data: a retry fails again.
-        StartError::Identity { .. } => Failure::user(error.to_string()),
+        StartError::Identity { .. } | StartError::OtherLedger { .. } => {
+            Failure::user(error.to_string())
+        }
         _ => Failure::unexpected(error.to_string()),
     };
     let is_denied = match error {
@@ -30,6 +33,34 @@ pub(crate) fn start_failure(error: &StartError) -> Failure {
         _ => false,
     };
     failure.maybe_hint(error.hint()).maybe_hint(is_denied.then_some(OWNER_HINT))
+}
+
+/// As [`start_failure`], for a node that may create a ledger. Only the settings can complete the restore command.
+pub(crate) fn serve_failure(error: &StartError, config: &Config) -> Failure {
+    let StartError::OtherLedger { url, is_encrypted, .. } = error else {
+        return start_failure(error);
+    };
+    let endpoint = config.archive_endpoint.as_ref().map_or(String::new(), |endpoint| {
+        format!("SCRIBE_ARCHIVE_ENDPOINT={} ", shell_word(endpoint))
+    });
+    // A restore rejects a directory that a node has opened, even if its log is empty.
+    let data_dir = match config.data_dir.join(LOG_DIR).exists() {
+        true => config.data_dir.with_extension("restored"),
+        false => config.data_dir.clone(),
+    };
+    let [data_dir, key_dir] = [&data_dir, &config.key_dir].map(|path| shell_word(path.display()));
+    let keys = match &config.archive_key_file {
+        _ if !is_encrypted => String::new(),
+        Some(file) => format!(" --archive-key-file {}", shell_word(file.display())),
+        None => " --archive-key-file FILE".to_owned(),
+    };
+    let url = shell_word(url);
+    Failure::user(error)
+        .hint("if its data still exists, check that --data-dir and --key-dir are correct and mounted")
+        .hint(format!(
+            "if its data is lost, run `{endpoint}scribe restore {url} --data-dir {data_dir} --key-dir {key_dir}{keys}`"
+        ))
+        .hint("for a new ledger, set `archive` to an empty location")
 }
 
 pub(crate) fn node_options(config: &Config) -> Result<NodeOptions, Failure> {
