@@ -157,28 +157,30 @@ func (t *Trust) follow(line []byte, origin string) *following {
 	}
 	if ok && slices.ContainsFunc(t.owners, vouches) {
 		var text strings.Builder
-		for _, words := range t.linesWith(list, origin) {
+		lines, nodesRequired := t.linesWith(list, origin)
+		for _, words := range lines {
 			text.WriteString(strings.Join(words, " ") + "\n")
 		}
-		if trust, err := parseTrust(text.String()); err == nil {
+		if trust, err := parsePolicy(text.String(), nodesRequired); err == nil {
 			listed.trust = trust
 		}
 	}
 	return listed
 }
 
-// linesWith returns the lines of this policy with the listed keys, or nil if they make no policy.
-func (t *Trust) linesWith(list signerList, origin string) [][]string {
-	lines := slices.DeleteFunc(slices.Clone(t.lines), func(words []string) bool {
+// linesWith returns the lines of this policy with the listed keys, or nil if they make no policy. It also returns the
+// threshold of the nodes that they replace, or 0.
+func (t *Trust) linesWith(list signerList, origin string) (lines [][]string, nodesRequired uint64) {
+	lines = slices.DeleteFunc(slices.Clone(t.lines), func(words []string) bool {
 		return words[0] == "log" && strings.HasPrefix(words[1], origin+"+")
 	})
 	if len(lines) == len(t.lines) {
-		return nil
+		return nil, 0
 	}
 	lines = append(lines, list.log)
 	at := slices.IndexFunc(lines, func(words []string) bool { return words[0] == "group" && words[1] == nodeGroup })
 	if at < 0 {
-		return lines
+		return lines, 0
 	}
 	former := lines[at][3:]
 	isFormerNode := func(words []string) bool {
@@ -196,14 +198,23 @@ func (t *Trust) linesWith(list signerList, origin string) [][]string {
 		changed[at] = append(changed[at], node[1])
 	}
 	changed = slices.DeleteFunc(changed, isFormerNode)
-	// A group that its user has changed stays as it is, so that no list drops a witness or lowers a threshold.
+	// A group that its user has changed stays as it is, so that no list drops a witness.
 	if lines[at][2] != strconv.Itoa(len(former)/2+1) || len(lines)-len(changed) != len(former) {
-		return lines
+		return lines, 0
 	}
 	if slices.Contains(former, t.quorum) {
-		return nil
+		return nil, 0
 	}
-	return slices.Concat(list.nodes, changed)
+	return slices.Concat(list.nodes, changed), uint64(len(former)/2 + 1)
+}
+
+func (t *Trust) tooFewListed() string {
+	nodes := "nodes"
+	if t.nodesListed == 1 {
+		nodes = "node"
+	}
+	return fmt.Sprintf("the owner's list names %d %s, and your policy requires %d; "+
+		"hint: ask again once the cluster has grown and its owner has signed", t.nodesListed, nodes, t.nodesRequired)
 }
 
 // signersOf returns the list under which a checkpoint is accepted. A pin has none if its keys count no longer.

@@ -30,6 +30,9 @@ type Trust struct {
 	// Witnesses and groups by name. A member says whether it holds, given which witnesses cosigned.
 	members map[string]member
 	quorum  string
+	// In the result of a signer list that replaces the policy's nodes: how many it has, and the threshold that the
+	// policy had before, which remains. Otherwise 0.
+	nodesListed, nodesRequired uint64
 }
 
 type member func(cosigned []bool) bool
@@ -52,10 +55,14 @@ func parseTrust(text string) (*Trust, error) {
 		key, err := parseKey(word, typeLedger)
 		return &Trust{owners: []owner{{key, 0}}, logs: []*verifierKey{key}, lines: [][]string{{"log", word}, {"quorum", "none"}}}, err
 	}
+	return parsePolicy(text, 0)
+}
+
+func parsePolicy(text string, nodesRequired uint64) (*Trust, error) {
 	if len(text) > policyLengthMax {
 		return nil, fmt.Errorf("a policy has at most %d bytes, found %d", policyLengthMax, len(text))
 	}
-	policy := &Trust{members: map[string]member{}}
+	policy := &Trust{members: map[string]member{}, nodesRequired: nodesRequired}
 	grouped, groups := map[string]bool{}, 0
 	for at, line := range strings.Split(text, "\n") {
 		if err := policy.readLine(line, grouped, &groups); err != nil {
@@ -96,7 +103,7 @@ func (t *Trust) readLine(line string, grouped map[string]bool, groups *int) erro
 		if *groups > policyMembersMax {
 			return fmt.Errorf("at most %d groups are allowed", policyMembersMax)
 		}
-		group, err := t.group(items[1], items[2:], grouped)
+		group, err := t.group(items[0], items[1], items[2:], grouped)
 		if err != nil {
 			return err
 		}
@@ -142,7 +149,7 @@ func (t *Trust) define(name string, holds member) error {
 	return nil
 }
 
-func (t *Trust) group(threshold string, names []string, grouped map[string]bool) (member, error) {
+func (t *Trust) group(groupName, threshold string, names []string, grouped map[string]bool) (member, error) {
 	need := uint64(len(names))
 	switch threshold {
 	case "all":
@@ -154,6 +161,9 @@ func (t *Trust) group(threshold string, names []string, grouped map[string]bool)
 			return nil, fmt.Errorf("a threshold is any, all, or a number from 1 to %d", need)
 		}
 		need = number
+	}
+	if groupName == nodeGroup && t.nodesRequired > 0 {
+		t.nodesListed, need = uint64(len(names)), max(need, t.nodesRequired)
 	}
 	var members []member
 	for _, name := range names {
@@ -207,6 +217,10 @@ func (t *Trust) checkAsWritten(checkpoint *Checkpoint) error {
 	}
 	if holds := t.members[t.quorum]; holds != nil && !holds(cosigned) {
 		detail := shown(fmt.Sprintf("quorum %q is not met: %d of %d witnesses cosigned", t.quorum, count, len(cosigned)))
+		// Only a list with too few nodes makes a quorum that all cosigners together do not meet.
+		if !holds(slices.Repeat([]bool{true}, len(cosigned))) {
+			detail = t.tooFewListed()
+		}
 		if t.hasOutsideWitness() {
 			detail = witnessAway + detail
 		}

@@ -352,8 +352,8 @@ function cached(results, text, compute) {
 class Trust {
   #keys; #checked = new Map(); #followed = new Map();
 
-  constructor({ owners, logs, witnesses, quorum, rule, lines }) {
-    this.#keys = { owners, logs, witnesses, rule, lines };
+  constructor({ owners, logs, witnesses, quorum, rule, lines, listed }) {
+    this.#keys = { owners, logs, witnesses, rule, lines, listed };
     this.origins = [...new Set(logs.map((key) => key.name))];
     this.owners = owners.map(({ key }) => ({ name: key.name, key: key.text }));
     this.logs = logs.map((key) => ({ name: key.name, key: key.text }));
@@ -407,26 +407,33 @@ class Trust {
     const unsigned = (error) => error instanceof VerificationError ? null : Promise.reject(error);
     for (const { key, lowest } of list ? this.#keys.owners : []) {
       if (list.serial < lowest || await key.find(list.note).catch(unsigned) === null) continue;
-      return attempt(() => ({ list, trust: parsePolicy(this.#linesWith(list).map((words) => `${words.join(' ')}\n`).join('')) }));
+      return attempt(() => {
+        const { lines, listed } = this.#linesWith(list);
+        return { list, trust: parsePolicy(lines.map((words) => `${words.join(' ')}\n`).join(''), listed) };
+      });
     }
   }
 
+  /** The lines of this policy with the listed keys. If they replace its nodes, `listed` has their count and the written threshold. */
   #linesWith({ log, nodes }) {
     const { lines: written, witnesses } = this.#keys, prefix = `${log.name}/node/`;
     const lines = [...written.filter(([word, key]) => word !== 'log' || !key.startsWith(`${log.name}+`)), ['log', log.text]];
     check(lines.length <= written.length, 'the policy has no such ledger');
     const group = lines.find(([word, name]) => word === 'group' && name === NODE_GROUP), former = group?.slice(3);
     const isNode = (key) => key?.name.startsWith(prefix) && attempt(() => parseDecimal(key.name.slice(prefix.length))) !== undefined;
-    // A group that its user has changed stays as it is, so that no list drops a witness or lowers a threshold.
-    if (!group || group[2] !== majorityOf(former) || !former.every((name) => isNode(witnesses.get(name)))) return lines;
+    // A group that its user has changed stays as it is, so that no list drops a witness.
+    if (!group || group[2] !== majorityOf(former) || !former.every((name) => isNode(witnesses.get(name)))) return { lines };
     check(!former.includes(this.quorum), 'the quorum is a former node');
     const names = nodes.map(({ id }) => `node-${id}`), kept = lines.filter(([word, name]) => word !== 'witness' || !former.includes(name));
-    return [...nodes.map(({ key }, at) => ['witness', names[at], key.text]),
-      ...kept.map((words) => words === group ? ['group', NODE_GROUP, majorityOf(names), ...names] : words)];
+    return {
+      lines: [...nodes.map(({ key }, at) => ['witness', names[at], key.text]),
+        ...kept.map((words) => words === group ? ['group', NODE_GROUP, majorityOf(names), ...names] : words)],
+      listed: { count: nodes.length, required: Number(group[2]) },
+    };
   }
 
   async #evaluate(checkpoint) {
-    const { logs, witnesses, rule } = this.#keys, origin = visible(checkpoint.origin), cosigners = [];
+    const { logs, witnesses, rule, listed } = this.#keys, origin = visible(checkpoint.origin), cosigners = [];
     const known = this.origins.includes(checkpoint.origin);
     let signed = false;
     // A signature by another log counts for nothing, but it must fit.
@@ -441,7 +448,10 @@ class Trust {
     }
     const met = rule(cosigners.map(({ name }) => name));
     if (!met) {
-      const message = `quorum ${visible(this.quorum)} is not met: ${cosigners.length} of ${witnesses.size} cosigned`;
+      const message = listed && !rule([...witnesses.keys()])
+        ? `the owner's list names ${listed.count} node${listed.count === 1 ? '' : 's'}, and your policy requires ${listed.required}; `
+          + 'hint: ask again once the cluster has grown and its owner has signed'
+        : `quorum ${visible(this.quorum)} is not met: ${cosigners.length} of ${witnesses.size} cosigned`;
       throw Object.assign(new VerificationError('signature', message), { witnessMayBeAway: this.hasOutsideWitness });
     }
     return cosigners;
@@ -459,7 +469,8 @@ export function parseTrust(text) {
   });
 }
 
-function parsePolicy(text) {
+/** `listed` is given for the result of a signer list, which never lowers the threshold of the nodes. */
+function parsePolicy(text, listed) {
   check(fitsInto(text, 262144), 'the policy is too long');
   // A rule says whether the witnesses with these names are enough.
   const logs = [], witnesses = new Map(), rules = new Map([['none', () => true]]), grouped = new Set(['none']);
@@ -491,7 +502,8 @@ function parsePolicy(text) {
         grouped.add(member);
       }
       holds &&= need > 0 && need <= members.length;
-      rules.set(name, (signers) => members.filter((member) => rules.get(member)(signers)).length >= need);
+      const required = listed && name === NODE_GROUP ? Math.max(need, listed.required) : need;
+      rules.set(name, (signers) => members.filter((member) => rules.get(member)(signers)).length >= required);
     } else if (word === 'quorum' && count === 1 && !quorum) {
       holds &&= !isNew;
       quorum = name;
@@ -501,7 +513,7 @@ function parsePolicy(text) {
     check(holds, `policy line ${at + 1} is not understood`);
   });
   check(quorum, 'the policy has no quorum line');
-  return new Trust({ owners, logs, witnesses, quorum, rule: rules.get(quorum), lines });
+  return new Trust({ owners, logs, witnesses, quorum, rule: rules.get(quorum), lines, listed });
 }
 
 // Checkpoints

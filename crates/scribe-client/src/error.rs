@@ -126,16 +126,17 @@ impl VerificationError {
                 error.missing_cosignature()
             }
             Self::Evidence(error) => error.missing_cosignature(),
-            Self::Checkpoint(error @ PolicyError::QuorumNotMet { .. }) => Some(error),
+            Self::Checkpoint(error) if error.is_unmet_quorum() => Some(error),
             _ => None,
         }
     }
 
     fn reason(&self) -> String {
-        self.missing_cosignature().map_or_else(
-            || self.to_string(),
-            |quorum| format!("a cosignature is missing: {quorum}"),
-        )
+        match self.missing_cosignature() {
+            Some(short @ PolicyError::TooFewListed { .. }) => short.to_string(),
+            Some(quorum) => format!("a cosignature is missing: {quorum}"),
+            None => self.to_string(),
+        }
     }
 
     /// Which step of the verification failed. All clients use these names.

@@ -94,6 +94,25 @@ pub enum PolicyError {
         /// Witnesses of the policy.
         of: usize,
     },
+    /// The owner's list has fewer nodes than the policy's threshold, so no checkpoint under that list can satisfy it.
+    #[error(
+        "the owner's list names {listed} node{}, and your policy requires {required}",
+        if *listed == 1 { "" } else { "s" }
+    )]
+    TooFewListed {
+        /// Nodes of the list.
+        listed: usize,
+        /// The threshold that the policy has for its nodes.
+        required: usize,
+    },
+}
+
+impl PolicyError {
+    /// Whether the ledger has signed, and only cosignatures are missing. That alone is no sign of a forgery.
+    #[must_use]
+    pub const fn is_unmet_quorum(&self) -> bool {
+        matches!(self, PolicyError::QuorumNotMet { .. } | PolicyError::TooFewListed { .. })
+    }
 }
 
 /// The rule a policy line breaks.
@@ -160,6 +179,9 @@ pub struct Policy {
     witnesses: Vec<Witness>,
     groups: Vec<Group>,
     quorum: Option<Member>,
+    /// The group whose members come from a signer list; `None` in a policy as written. Only the threshold of this
+    /// group can exceed the number of its members.
+    listed_group: Option<usize>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -200,6 +222,17 @@ struct Owner {
 impl Threshold {
     fn majority_of(members: usize) -> Threshold {
         Threshold::AtLeast(members / 2 + 1)
+    }
+}
+
+impl Group {
+    /// How many of its members must be satisfied.
+    fn required(&self) -> usize {
+        match self.threshold {
+            Threshold::Any => 1,
+            Threshold::All => self.members.len(),
+            Threshold::AtLeast(k) => k,
+        }
     }
 }
 
@@ -378,11 +411,11 @@ impl Policy {
         };
         let (cosigners, cosigned) = self.find_cosigners(checkpoint)?;
         if !self.quorum_met(&cosigned) {
-            return Err(PolicyError::QuorumNotMet {
+            return Err(self.too_few_listed().unwrap_or_else(|| PolicyError::QuorumNotMet {
                 quorum: self.quorum_name().to_string(),
                 found: cosigners.len(),
                 of: self.witnesses.len(),
-            });
+            }));
         }
         Ok(PolicyReport { log: log.clone(), cosigners, serial: 0, recovery: None })
     }
@@ -427,11 +460,7 @@ impl Policy {
         // Members come before their group, so one pass is enough.
         for group in &self.groups {
             let count = group.members.iter().filter(|member| holds(**member, &met)).count();
-            met.push(match group.threshold {
-                Threshold::Any => count >= 1,
-                Threshold::All => count == group.members.len(),
-                Threshold::AtLeast(k) => count >= k,
-            });
+            met.push(count >= group.required());
         }
         match self.quorum {
             Some(member) => holds(member, &met),
@@ -476,6 +505,7 @@ impl Default for PolicyReader {
             witnesses: Vec::new(),
             groups: Vec::new(),
             quorum: None,
+            listed_group: None,
         };
         PolicyReader { policy, quorum: None, grouped: Vec::new() }
     }

@@ -151,7 +151,7 @@ impl ReceiptError {
     #[must_use]
     pub const fn missing_cosignature(&self) -> Option<&PolicyError> {
         match self {
-            ReceiptError::Signature(error @ PolicyError::QuorumNotMet { .. }) => Some(error),
+            ReceiptError::Signature(error) if error.is_unmet_quorum() => Some(error),
             _ => None,
         }
     }

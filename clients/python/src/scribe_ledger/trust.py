@@ -20,8 +20,10 @@ _SPACES = "\t\n\x0b\x0c\r \x85\xa0\u1680\u2028\u2029\u202f\u205f\u3000" + "".joi
 class Trust:
     """Whose signatures count: a ledger's verifier key (one word), or a policy (c2sp.org/tlog-policy)."""
 
-    def __init__(self, text: str) -> None:
+    def __init__(self, text: str, nodes_required: int = 0) -> None:
+        """`nodes_required` is for the result of a signer list: the threshold that the policy had before, which remains."""
         self.text = text
+        self._nodes_required = nodes_required
         self.logs: list[Key] = []
         self.is_key = not re.search(f"[{_SPACES}]", text.strip(_SPACES))
         self.owners: list[tuple[Key, int]] = []  # each with the lowest serial that it accepts
@@ -67,6 +69,8 @@ class Trust:
                         known = member in self._rules and member not in grouped
                         check(known, f"line {number}: a member is not defined above, or in a group already")
                         grouped.add(member)
+                    if name == NODE_GROUP:
+                        need = max(need, self._nodes_required)
                     self._rules[name] = self._group(need, [self._rules[member] for member in members])
                 case ["quorum", name] if name in self._rules:
                     quorums.append(name)
@@ -160,12 +164,14 @@ class Trust:
         try:
             signers = SignerList(line, origin)
             if any(signers.serial >= lowest and signers.is_signed_by(owner) for owner, lowest in self.owners):
-                return signers, Trust("".join(" ".join(words) + "\n" for words in self._lines_with(signers)))
+                lines, nodes_required = self._lines_with(signers)
+                return signers, Trust("".join(" ".join(words) + "\n" for words in lines), nodes_required)
         except (ValueError, InvalidArgument):
             pass
         return None
 
-    def _lines_with(self, signers: SignerList) -> list[list[str]]:
+    def _lines_with(self, signers: SignerList) -> tuple[list[list[str]], int]:
+        """The lines of this policy with the listed keys, and the threshold of the nodes that they replace, or 0."""
         origin = signers.log.name
         lines = [words for words in self._lines if not (words[0] == "log" and words[1].startswith(f"{origin}+"))]
         check(len(lines) < len(self._lines), "the policy has no such ledger")
@@ -173,14 +179,26 @@ class Trust:
         group = next((words for words in lines if words[:2] == ["group", NODE_GROUP]), None)
         former = group[3:] if group else []
         are_nodes = all(name in self._witnesses and is_node(self._witnesses[name], origin) for name in former)
-        # A group that its user has changed stays as it is, so that no list drops a witness or lowers a threshold.
+        # A group that its user has changed stays as it is, so that no list drops a witness.
         if not group or group[2] != str(len(former) // 2 + 1) or not are_nodes:
-            return lines
+            return lines, 0
         check(self._quorum not in former, "the quorum is a former node")
         nodes = {f"node-{number}": key.text for number, key in signers.nodes}
         majority = ["group", NODE_GROUP, str(len(nodes) // 2 + 1), *nodes]
         kept = (words for words in lines if not (words[0] == "witness" and words[1] in former))
-        return [*(["witness", *node] for node in nodes.items()), *(majority if words is group else words for words in kept)]
+        listed = [["witness", *node] for node in nodes.items()]
+        return [*listed, *(majority if words is group else words for words in kept)], int(group[2])
+
+    def _why_unmet(self, cosigners: set[str]) -> str:
+        if self._rules[self._quorum](set(self._witnesses)):
+            return f"too few cosignatures: {len(cosigners)}"
+        # Only a list with too few nodes makes a quorum that all cosigners together do not meet.
+        listed = next(len(words[3:]) for words in self._lines if words[:2] == ["group", NODE_GROUP])
+        nodes = "node" if listed == 1 else "nodes"
+        return (
+            f"the owner's list names {listed} {nodes}, and your policy requires {self._nodes_required}; "
+            "hint: ask again once the cluster has grown and its owner has signed"
+        )
 
     def _evaluate_as_written(self, note: Note) -> None:
         # Each key is looked at: the signatures of other logs count for nothing, but must fit.
@@ -191,6 +209,6 @@ class Trust:
             raise VerificationFailed("signature", "the checkpoint is not signed by a trusted key of the ledger", note.text)
         cosigners = {name for name, key in self._witnesses.items() if key.signed(note)}
         if not self._rules[self._quorum](cosigners):
-            failure = VerificationFailed("signature", f"too few cosignatures: {len(cosigners)}", note.text)
+            failure = VerificationFailed("signature", self._why_unmet(cosigners), note.text)
             failure.lacks_cosignature = True
             raise failure

@@ -1,8 +1,8 @@
 //! The owners of a policy, and the policy that results from their [signer list](crate::signer_list).
 
 use alloc::borrow::Cow;
-use alloc::format;
 use alloc::vec::Vec;
+use alloc::{format, vec};
 
 use super::{
     Group, Log, Member, NODE_GROUP, Owner, Policy, PolicyError, PolicyReport, Threshold, Trust,
@@ -43,11 +43,11 @@ fn either(
 
 impl Policy {
     /// Checks a checkpoint: the signature of a log of this policy, then the quorum. The keys are those of the checkpoint's
-    /// signer list if an owner has signed that, or else those of the policy as it is written.
+    /// signer list if an owner has signed that, or else those of the policy as it is written. A list never lowers a threshold.
     ///
     /// # Errors
-    /// [`PolicyError::UnknownOrigin`], [`PolicyError::NotSigned`], [`PolicyError::QuorumNotMet`], or
-    /// [`PolicyError::Checkpoint`] if the signature of *any* key of the policy does not fit.
+    /// [`PolicyError::UnknownOrigin`], [`PolicyError::NotSigned`], [`PolicyError::QuorumNotMet`],
+    /// [`PolicyError::TooFewListed`], or [`PolicyError::Checkpoint`] if the signature of *any* key of the policy does not fit.
     pub fn evaluate(&self, checkpoint: &SignedCheckpoint) -> Result<PolicyReport, PolicyError> {
         let list = accepted_list(&self.owners, checkpoint)?;
         let listed = list.as_ref().map(|list| list.signers()).and_then(|signers| {
@@ -56,28 +56,77 @@ impl Policy {
         either(listed, || self.evaluate_as_written(checkpoint))
     }
 
-    /// This policy with the listed keys. `None` if it has no such ledger, or if a listed node has a witness's key or name.
+    /// The policy that adopts a checkpoint's list together with that list's majority, even a lower one, and the list's
+    /// serial. If the checkpoint satisfies only the policy as written, this is the same policy, and 0.
+    ///
+    /// # Errors
+    /// As [`Self::evaluate`], if the checkpoint satisfies neither.
+    #[doc(hidden)]
+    pub fn updated_by(&self, checkpoint: &SignedCheckpoint) -> Result<(Policy, u64), PolicyError> {
+        let list = accepted_list(&self.owners, checkpoint)?;
+        let signers = list.as_ref().map(SignerList::signers);
+        let updated = signers.and_then(|signers| self.with_majority_of(signers));
+        let listed = signers.zip(updated.as_ref().map(|it| it.evaluate_as_written(checkpoint)));
+        let serial = either(listed, || self.evaluate_as_written(checkpoint))?.serial;
+        Ok((updated.filter(|_| serial > 0).unwrap_or_else(|| self.clone()), serial))
+    }
+
+    /// How many members of the group `node-majority` must cosign; `None` without that group.
+    #[doc(hidden)]
+    pub fn node_threshold(&self) -> Option<usize> {
+        self.groups.iter().find(|group| group.name == NODE_GROUP).map(Group::required)
+    }
+
+    /// This policy under a list. The written threshold remains if it is the larger one: a recovery lists a single node,
+    /// and that list stays valid, so a copy of that node could otherwise satisfy the policy permanently.
     fn with_signers(&self, signers: &LedgerSigners) -> Option<Policy> {
+        let mut new = self.with_majority_of(signers)?;
+        new.listed_group = self.node_majority(signers.log.name());
+        if let Some(at) = new.listed_group {
+            let required = self.groups[at].required().max(new.groups[at].required());
+            new.groups[at].threshold = Threshold::AtLeast(required);
+        }
+        Some(new)
+    }
+
+    /// How many of the listed nodes must sign; 0 unless a list has replaced the policy's nodes.
+    pub(crate) fn listed_nodes_required(&self) -> usize {
+        self.listed_group.map_or(0, |at| self.groups[at].required())
+    }
+
+    /// The error for a list under which not even all cosigners together meet the quorum.
+    pub(super) fn too_few_listed(&self) -> Option<PolicyError> {
+        let group = &self.groups[self.listed_group?];
+        let (listed, required) = (group.members.len(), group.required());
+        let can_be_met = self.quorum_met(&vec![true; self.witnesses.len()]);
+        (!can_be_met).then_some(PolicyError::TooFewListed { listed, required })
+    }
+
+    /// This policy with the listed keys and their majority. `None` if it has no such ledger, or if a listed node has a
+    /// witness's key or name.
+    fn with_majority_of(&self, signers: &LedgerSigners) -> Option<Policy> {
         let (origin, mut new) = (signers.log.name(), self.clone());
         new.logs.retain(|log| log.key.name() != origin);
         (new.logs.len() < self.logs.len()).then_some(())?;
         new.logs.push(Log { key: signers.log.clone(), url: None });
-        if let Some(group) = self.groups.iter().position(|it| self.is_node_majority(it, origin)) {
+        if let Some(group) = self.node_majority(origin) {
             new.replace_members(group, &signers.nodes)?;
         }
         // The parser checks every rule, as for a policy from a file.
         Policy::parse(&new.to_text()).ok()
     }
 
-    /// A group that its user has changed stays as it is, so that no list drops a witness or lowers a threshold.
-    fn is_node_majority(&self, group: &Group, origin: &str) -> bool {
+    /// The group that a list replaces. One that its user has changed stays as it is, so that no list drops a witness.
+    fn node_majority(&self, origin: &str) -> Option<usize> {
         let is_node = |member: &Member| match member {
             Member::Witness(at) => node_id_of(&self.witnesses[*at].key, origin).is_some(),
             Member::Group(_) => false,
         };
-        group.name == NODE_GROUP
-            && group.threshold == Threshold::majority_of(group.members.len())
-            && group.members.iter().all(is_node)
+        self.groups.iter().position(|group| {
+            group.name == NODE_GROUP
+                && group.threshold == Threshold::majority_of(group.members.len())
+                && group.members.iter().all(is_node)
+        })
     }
 
     /// `None` if the quorum is one of the former members.
@@ -103,6 +152,7 @@ impl Policy {
     }
 
     /// The policy that a checkpoint has satisfied, as its `report` says: this one, or the result of the checkpoint's list.
+    /// That result can require more nodes than it has, and then its text is not a valid policy.
     pub fn in_force(&self, signed: &SignedCheckpoint, report: &PolicyReport) -> Cow<'_, Policy> {
         let list = accepted_list(&self.owners, signed).ok().flatten();
         self.with_list(list.filter(|list| list.signers().serial == report.serial))

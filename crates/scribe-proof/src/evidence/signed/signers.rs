@@ -55,9 +55,15 @@ impl SignerCount {
             cosigned.push(is_signer);
         }
         let is_majority = count.nodes == 0 || 2 * count.signed > count.nodes;
-        if is_majority && policy.quorum_met(&cosigned) {
+        // The quorum need not depend on the nodes, so it does not keep a short list from lowering their majority.
+        let is_enough = is_majority && count.signed >= policy.listed_nodes_required();
+        if is_enough && policy.quorum_met(&cosigned) {
             Ok(count)
         } else {
+            let unlisted = policy.listed_nodes_required().saturating_sub(count.nodes);
+            missing.extend(
+                (unlisted > 0).then(|| format!("{unlisted} more than the owner's list names")),
+            );
             Err(Reason::TooFewSigners(missing))
         }
     }

@@ -75,6 +75,26 @@ flaws! {
 }
 
 flaws! {
+    /// Of signer lists.
+    ListFlaw {
+        /// A list's majority suffices, even if the policy's threshold is higher.
+        ThresholdLowered,
+        /// All nodes of a list suffice, even if the policy's threshold is higher.
+        ThresholdCapped,
+        /// The policy's threshold suffices, even if the list's majority is higher.
+        ThresholdNotRaised,
+        /// The policy's nodes count together with the listed ones.
+        FormerNodesCount,
+        /// A list also replaces a group that its user has changed.
+        ChangedGroupReplaced,
+        /// Anyone may sign a list.
+        OwnerUnchecked,
+        /// A list may be older than the policy allows.
+        SerialUnchecked,
+    }
+}
+
+flaws! {
     /// Of answers.
     AnswerFlaw {
         /// An answer to another question is taken.

@@ -23,6 +23,7 @@ mod documents;
 mod evidence;
 mod evidence_checker;
 mod flaws;
+mod lists;
 mod notes;
 mod plain;
 mod policies;
@@ -248,6 +249,11 @@ fn policies() {
 }
 
 #[test]
+fn lists() {
+    run::<lists::Lists>();
+}
+
+#[test]
 fn receipts() {
     run::<receipts::Receipts>();
 }
@@ -298,6 +304,11 @@ fn control_policies() {
 }
 
 #[test]
+fn control_lists() {
+    control::<lists::Lists>();
+}
+
+#[test]
 fn control_receipts() {
     control::<receipts::Receipts>();
 }
@@ -330,6 +341,7 @@ fn shares_add_up_to_100() {
         tiles::Tiles::SHARE,
         notes::Notes::SHARE,
         policies::Policies::SHARE,
+        lists::Lists::SHARE,
         receipts::Receipts::SHARE,
         answers::Answers::SHARE,
         evidence::Evidence::SHARE,

@@ -281,7 +281,7 @@ impl HashReader for Files<'_> {
 
 impl Forger for Tiles {
     const KIND: &'static str = "tiles";
-    const SHARE: u64 = 10;
+    const SHARE: u64 = 9;
     type Case = TileCase;
     type Claim = Believed;
     type Flaw = TileFlaw;

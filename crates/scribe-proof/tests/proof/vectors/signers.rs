@@ -288,6 +288,65 @@ pub(super) fn signer_cases() -> Vec<Value> {
             &newest,
         ),
     ];
+    // A list never lowers a threshold. The nodes from 10 on are listed, and the first `signed` of them cosign.
+    let under = |listed: u64, signed: u64| {
+        let ids = |count: u64| Vec::from_iter(10..10 + count);
+        checkpoint(50, &today, &ids(signed), &[list(&signers(20, &today, &ids(listed)), &[&owner])])
+    };
+    let (kept, short) =
+        ("a list never lowers a threshold", "names 1 node, and your policy requires 2");
+    let five = [4, 5].map(|id| format!("witness node-{id} {}\n", node(id).verifier_key())).concat();
+    let three_of_five = policy
+        .replace("group node-majority 2", &format!("{five}group node-majority 3 node-4 node-5"));
+    let one_of_one = policy.replace("2 node-1 node-2 node-3", "1 node-1");
+    let either = with_witness.replace("both all", "both any");
+    let one_listed = list(&signers(20, &today, &[10]), &[&owner]);
+    all.extend([
+        refuse("a list of one against two of three", kept, short, &policy, &under(1, 1)),
+        case("both of a list of two against two of three", &policy, &under(2, 2), 20),
+        refuse("one of a list of two against two of three", kept, few, &policy, &under(2, 1)),
+        case("three of a list of five against two of three", &policy, &under(5, 3), 20),
+        refuse(
+            "two of a list of five against two of three",
+            "a list raises a threshold to its majority",
+            few,
+            &policy,
+            &under(5, 2),
+        ),
+        case("all of a list of three against three of five", &three_of_five, &under(3, 3), 20),
+        refuse(
+            "two of a list of three against three of five",
+            kept,
+            few,
+            &three_of_five,
+            &under(3, 2),
+        ),
+        refuse(
+            "a list of two against three of five",
+            kept,
+            "names 2 nodes, and your policy requires 3",
+            &three_of_five,
+            &under(2, 2),
+        ),
+        case("a list of one against one of one", &one_of_one, &under(1, 1), 20),
+        case("a list of one against a vkey", &vkey, &under(1, 1), 20),
+        refuse("a list of one and a witness", kept, short, &with_witness, &witnessed(&under(1, 1))),
+        case("a list of one, and a witness that suffices", &either, &witnessed(&under(1, 1)), 20),
+        refuse("a list of one without the witness that suffices", kept, few, &either, &under(1, 1)),
+        refuse(
+            "a list of one and former nodes",
+            "the list replaces the group",
+            short,
+            &policy,
+            &checkpoint(50, &today, &[1, 2, 10], std::slice::from_ref(&one_listed)),
+        ),
+        case(
+            "the policy as written under a list of one",
+            &policy,
+            &checkpoint(50, &first, &[1, 2], &[one_listed]),
+            0,
+        ),
+    ]);
     for (name, comment) in [
         ("no serial", vkey.clone()),
         ("a node's key", format!("{} 1", node(1).verifier_key())),
