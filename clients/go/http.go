@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -93,8 +94,9 @@ func keyCall(method, key, suffix string, inBase64 bool) (*call, error) {
 	if len(key) == 0 || len(key) > 1024 {
 		return nil, invalid("a key has 1 to 1024 bytes, found %d", len(key))
 	}
-	// Clients and proxies drop the parts . and .. of a path, also encoded ones.
-	if inBase64 || key == "." || key == ".." {
+	// URLs and proxies remove these segments, even percent-encoded, and the request would reach another key.
+	isRemoved := func(segment string) bool { return segment == "" || segment == "." || segment == ".." }
+	if inBase64 || slices.ContainsFunc(strings.Split(strings.ReplaceAll(key, `\`, "/"), "/"), isRemoved) {
 		call := newCall(method, "/v1/keys/"+base64.RawURLEncoding.EncodeToString([]byte(key))+suffix)
 		call.query.Set("key_encoding", "base64url")
 		return call, nil

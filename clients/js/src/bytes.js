@@ -69,11 +69,12 @@ export function target(path, parameters = {}) {
 }
 
 /**
- * A path below a key. The key travels as base64url if `parameters` say so, and if it is `.` or `..`: URLs drop these segments,
- * even percent-encoded.
+ * A path below a key. The key travels as base64url if `parameters` say so, and if it has an empty, `.` or `..` segment: URLs and
+ * proxies remove these, even percent-encoded, and the request would reach another key.
  */
 export function keyTarget(key, suffix, parameters) {
-  if (parameters?.key_encoding === 'base64url' || /^\.\.?$/.test(readable(key))) {
+  const segments = String.fromCharCode(...key).split(/[/\\]/);
+  if (parameters?.key_encoding === 'base64url' || segments.some((segment) => ['', '.', '..'].includes(segment))) {
     const name = toBase64(key).replace(/=+$/, '').replaceAll('+', '-').replaceAll('/', '_');
     return target(`/v1/keys/${name}${suffix}`, { ...parameters, key_encoding: 'base64url' });
   }

@@ -253,7 +253,9 @@ test('[READ-4] a watch that is cut off at any byte goes on without a gap or a re
 
 test('[READ-7] paths of keys survive URLs', () => {
   for (const [key, path] of [['a b?c#d%/+é', 'a%20b%3Fc%23d%25%2F%2B%C3%A9'], [new Uint8Array([0, 255]), '%00%FF'], ['%2e', '%252e'], ['...', '...'],
-    ['.', 'Lg?key_encoding=base64url'], ['..', 'Li4?key_encoding=base64url']]) {
+    ['.', 'Lg?key_encoding=base64url'], ['..', 'Li4?key_encoding=base64url'], ['/a', 'L2E?key_encoding=base64url'],
+    ['a/', 'YS8?key_encoding=base64url'], ['a//b', 'YS8vYg?key_encoding=base64url'], ['a/../b', 'YS8uLi9i?key_encoding=base64url'],
+    ['a\\.', 'YVwu?key_encoding=base64url'], [new Uint8Array([47, 255]), 'L_8?key_encoding=base64url'], ['a\\b/.c', 'a%5Cb%2F.c']]) {
     const target = keyTarget(toBytes(key), '');
     assert.equal(target, `/v1/keys/${path}`);
     assert.equal(new URL(target, 'http://node').href, `http://node${target}`);

@@ -37,7 +37,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use reqwest::header::{CONNECTION, HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
 use reqwest::{Method, StatusCode};
 use scribe_proof::hash::Hash;
-use scribe_proof::{Policy, PolicyError, SignedCheckpoint};
+use scribe_proof::{Policy, SignedCheckpoint};
 use serde::de::DeserializeOwned;
 
 pub use append::Append;
@@ -353,7 +353,7 @@ impl Client {
     pub async fn checkpoint_for(&self, policy: &Policy) -> Result<SignedCheckpoint, Error> {
         let signed = self.checkpoint().await?;
         if self.wants_witnesses()
-            || !matches!(policy.evaluate(&signed), Err(PolicyError::QuorumNotMet { .. }))
+            || !policy.evaluate(&signed).is_err_and(|error| error.is_unmet_quorum())
         {
             return Ok(signed);
         }
@@ -574,8 +574,10 @@ impl Call {
 
     /// A call below `/v1/keys/{key}`.
     fn for_key(method: Method, key: &[u8], suffix: &str) -> Call {
-        // URLs drop the segments `.` and `..`, even percent-encoded (WHATWG URL section 4.4).
-        if matches!(key, b"." | b"..") {
+        // URLs drop the segments `.` and `..`, even percent-encoded (WHATWG URL section 4.4). A proxy that decodes the
+        // path also merges slashes, and some take `\` for `/`. The request would then reach another key.
+        let mut segments = key.split(|byte| matches!(byte, b'/' | b'\\'));
+        if !key.is_empty() && segments.any(|segment| matches!(segment, b"" | b"." | b"..")) {
             let key = URL_SAFE_NO_PAD.encode(key);
             let mut call = Call::new(method, format!("/v1/keys/{key}{suffix}"));
             call.query("key_encoding", "base64url");
@@ -755,6 +757,12 @@ mod tests {
             (b"...", "/v1/keys/..."),
             (b".", "/v1/keys/Lg?key_encoding=base64url"),
             (b"..", "/v1/keys/Li4?key_encoding=base64url"),
+            (b"/a", "/v1/keys/L2E?key_encoding=base64url"),
+            (b"a/", "/v1/keys/YS8?key_encoding=base64url"),
+            (b"a//b", "/v1/keys/YS8vYg?key_encoding=base64url"),
+            (b"a/../b", "/v1/keys/YS8uLi9i?key_encoding=base64url"),
+            (b"a\\.", "/v1/keys/YVwu?key_encoding=base64url"),
+            (b"a\\b/.c", "/v1/keys/a%5Cb%2F.c"),
         ] {
             let call = Call::for_key(Method::GET, key, "");
             assert_eq!(call.target(), path);

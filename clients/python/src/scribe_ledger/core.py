@@ -250,7 +250,8 @@ class Core:
     ) -> Call:
         query = dict(query or {})
         name = quote(key, safe="")
-        if in_base64 or key in (b".", b".."):  # URLs drop these segments, even percent-encoded
+        # URLs and proxies remove these segments, even percent-encoded, and the request would reach another key.
+        if in_base64 or not {b"", b".", b".."}.isdisjoint(key.replace(b"\\", b"/").split(b"/")):
             name = urlsafe_b64encode(key).rstrip(b"=").decode()
             query["key_encoding"] = "base64url"
         return get(f"/v1/keys/{name}{suffix}", query, method=method, **more)

@@ -209,7 +209,8 @@ export class Key extends Page {
       if (!proof.receipt) await proof.check();
       if (proof.receipt) download(`${name}.tlog-proof`, proof.receipt);
     };
-    const plain = typeof key === "string" && !/^\.\.?$/.test(key);
+    // A proxy may remove an empty, `.` or `..` segment, even from a percent-encoded key.
+    const plain = typeof key === "string" && !key.split(/[/\\]/).some((segment) => /^\.{0,2}$/.test(segment));
     return html`<section><h2>Take it away</h2>
       <p class="row">${bytes ? button("Download value", () => download(file, bytes), "") : nothing}
         ${button("Download receipt", receipt, "")}</p>
