@@ -50,8 +50,9 @@ pub use coverage::{
 };
 pub use description::{EventRoles, StreamDescription, StreamZone};
 pub use erasure::{
-    ArchiveErasure, ERASURE_INDEXES_MAX, EVENT_ERASED, EVENT_ERASURE, ErasureList, ErasureOutcome,
-    ErasureRequest, ErasureView, HeldValues, NodeErasure, OrderPart,
+    ArchiveErasure, ERASURE_INDEXES_MAX, ERASURE_LIST_MAX, EVENT_ERASED, EVENT_ERASURE,
+    ErasureList, ErasureOutcome, ErasureRequest, ErasureRuns, ErasureRunsRequest, ErasureView,
+    HeldValues, NodeErasure, OpenOrders, OrderPart,
 };
 pub use forget::{
     FORGET_PLACES_MAX, ForgetPlan, ForgetRequest, ForgetSearch, HeldPart, ORDER_ENTRIES_MAX,

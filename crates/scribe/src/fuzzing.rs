@@ -52,6 +52,8 @@ targets! {
     archive_keys => crate::archive::fuzzing::archive_keys,
     batch => scribe_store::ledger::fuzzing::batch,
     erasure_entries => scribe_store::ledger::fuzzing::erasure_entries,
+    /// An order's record of held values.
+    held_record => scribe_node::node::erasing::fuzz_held_record,
     /// The body of an access entry.
     access_record => crate::access::fuzzing::access_record,
     /// The body of a sign-in entry.

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use percent_encoding::percent_encode;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::{Call, Client, ENCODED, not_understood, read_pieces};
+use super::{Call, Client, not_understood, read_pieces};
 use crate::error::{Error, TransportError};
 use crate::retry::{Failure, Safety};
 use crate::wire::{
-    ForgetPlan, ForgetRequest, MEDIA_NDJSON, OrderFilePage, OrderFileRequest, OrderRequest,
-    OrderStatus, Problem, QueryProgress, RemainingValues, json,
+    ErasureRuns, ErasureRunsRequest, ForgetPlan, ForgetRequest, MEDIA_NDJSON, OpenOrders,
+    OrderFilePage, OrderFileRequest, OrderRequest, OrderStatus, Problem, QueryProgress,
+    RemainingValues, json,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -140,8 +140,33 @@ impl Client {
     /// # Errors
     /// See [`Error`].
     pub async fn order_status(&self, reference: &str) -> Result<OrderStatus, Error> {
-        let path = format!("/v1/erasures/orders/{}", percent_encode(reference.as_bytes(), ENCODED));
-        self.read_last_line(Call::get(path), Safety::Read, &|_| {}).await
+        // A proxy may decode and normalize a path, and would then ask for another order.
+        let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
+        if !reference.starts_with(|first: char| first.is_ascii_alphanumeric())
+            || !reference.chars().all(is_allowed)
+        {
+            return Err(Error::InvalidArgument(format!(
+                "invalid reference {reference:?}: it must begin with a letter or digit, and contain only A-Z a-z 0-9 - _ ."
+            )));
+        }
+        let call = Call::get(format!("/v1/erasures/orders/{reference}"));
+        self.read_last_line(call, Safety::Read, &|_| {}).await
+    }
+
+    /// Lists the orders that need a rerun, because a hold no longer keeps some of their values.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn open_orders(&self) -> Result<OpenOrders, Error> {
+        self.read_last_line(Call::get("/v1/erasures/orders"), Safety::Read, &|_| {}).await
+    }
+
+    /// Shortens a list of versions, so that its erasure needs fewer entries. It writes nothing.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn erasure_runs(&self, request: &ErasureRunsRequest) -> Result<ErasureRuns, Error> {
+        self.call_long("/v1/erasures/runs", request, Safety::Read, &|_| {}).await
     }
 
     /// Fetches a page of the file of an order that is done. It has either `next` or `remains`.

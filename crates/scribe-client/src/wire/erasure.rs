@@ -9,6 +9,8 @@ use super::capped;
 
 /// Leaf indexes in one `POST /v1/erasures`.
 pub const ERASURE_INDEXES_MAX: usize = 1_024;
+/// Leaf indexes in one `POST /v1/erasures/runs`. So many fit into a JSON body, however large they are.
+pub const ERASURE_LIST_MAX: usize = ERASURE_INDEXES_MAX * 1_024;
 /// Name of a watch event that carries a put without its value: an [`EntryView`](super::EntryView) with `erased_by`.
 pub const EVENT_ERASED: &str = "erased";
 /// Name of a watch event that carries an [`ErasureView`].
@@ -114,6 +116,10 @@ with_keys! {
         /// `erase`: only the versions at these leaf indexes, 1 to 1,024.
         #[serde(default, deserialize_with = "some_indexes", skip_serializing_if = "Option::is_none")]
         pub indexes: Option<Vec<u64>>,
+        /// `erase` with `indexes`: also these versions, and all older versions of their keys. Both lists together are
+        /// limited to 1,024 indexes.
+        #[serde(default, deserialize_with = "some_indexes", skip_serializing_if = "Option::is_none")]
+        pub through: Option<Vec<u64>>,
         /// `erase`: `request` (the default), `mistake`, `lost` or `again`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub ground: Option<String>,
@@ -163,6 +169,45 @@ with_keys! {
     }
 }
 
+with_keys! {
+    /// Body of `POST /v1/erasures/runs`: versions that are about to be erased.
+    #[serde(deny_unknown_fields)]
+    pub struct ErasureRunsRequest {
+        /// Their leaf indexes, at most 1,048,576. Each must be a put of one of the keys.
+        #[serde(deserialize_with = "capped::list::<_, _, ERASURE_LIST_MAX>")]
+        pub indexes: Vec<u64>,
+    }
+}
+
+impl ErasureRunsRequest {
+    /// Some versions of these keys.
+    pub fn new(keys: &Keys, indexes: Vec<u64>) -> Self {
+        let mut request = Self { indexes, ..Self::default() };
+        request.name_keys(keys);
+        request
+    }
+}
+
+/// Response to `POST /v1/erasures/runs`: the same values in fewer indexes, without those that are erased already.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ErasureRuns {
+    /// Versions whose older values are all listed or erased, for [`ErasureRequest::through`].
+    pub through: Vec<u64>,
+    /// The other versions. There are at least as many as in `through`.
+    pub indexes: Vec<u64>,
+}
+
+/// Response to `GET /v1/erasures/orders`: the orders that a hold no longer keeps from some of their values.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct OpenOrders {
+    /// How many there are.
+    pub count: u64,
+    /// The references of the first 1,000, ascending.
+    pub references: Vec<String>,
+}
+
 impl OrderPart {
     /// All versions of these keys among the first `below` entries.
     pub fn range(keys: &Keys, below: u64) -> Self {
@@ -195,13 +240,19 @@ fn some_indexes<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Vec<
 }
 
 impl ErasureRequest {
-    /// Names a prefix as the same range from `start` to `end`. A node rejects an erasure or a retention rule whose `prefix`
-    /// ends within a name, but accepts that range.
+    /// Sets a hold or a retention rule on exactly this key, or on exactly this prefix that ends in `/`. Otherwise the node
+    /// rejects a rule on `KEY` that omits values under `KEY/`, and the reverse.
     #[must_use]
-    pub fn with_prefix_as_range(mut self) -> Self {
-        if let Ok(Some(keys)) = self.keys()
-            && keys.as_prefix().is_some_and(|prefix| !prefix.is_empty())
-        {
+    pub fn exact(self) -> Self {
+        let is_whole_name = |keys: Keys| keys.as_one().is_some() || keys.start.ends_with(b"/");
+        if self.keys().ok().flatten().is_some_and(is_whole_name) { self.with_range() } else { self }
+    }
+
+    /// Names the keys as a range from `start` to `end`, which the node accepts without its checks of names.
+    #[must_use]
+    pub fn with_range(mut self) -> Self {
+        if let Ok(Some(keys)) = self.keys() {
+            (self.key, self.key_base64) = (None, None);
             (self.prefix, self.prefix_base64) = (None, None);
             (self.start, self.start_base64) = to_members(&keys.start);
             (self.end, self.end_base64) = keys.end.as_deref().map(to_members).unwrap_or_default();
@@ -294,6 +345,15 @@ pub struct ErasureOutcome {
     /// With `except_held`: what stays.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub held: Vec<HeldValues>,
+    /// After a hold is set or ended, if the ledger has an archive: whether the archive has the change. If not, the change
+    /// is in force, but a loss of all nodes would undo it. Repeat a `hold` to wait again.
+    #[schema(nullable = false)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archived: Option<bool>,
+    /// For the end of a hold, its request and its dry run: the references of the orders that the end leaves open, at
+    /// most 1,000. Rerun each to erase the values that the hold kept.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub open_orders: Vec<String>,
 }
 
 fn is_zero(number: &u64) -> bool {

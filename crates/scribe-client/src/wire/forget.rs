@@ -15,7 +15,8 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// Body of `POST /v1/erasures/plans`: where a person's data is.
+/// Body of `POST /v1/erasures/plans`: where a person's data is. A plan also has the values that holds have kept from
+/// earlier runs of the order, and needs no place for them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -193,7 +194,7 @@ impl OrderRequest {
         Self::new("confirm", reference, Some(below))
     }
 
-    /// Cancels them.
+    /// Cancels them, and discards the order's record of held values.
     pub fn cancel(reference: &str, below: u64) -> Self {
         Self::new("cancel", reference, Some(below))
     }
@@ -208,7 +209,8 @@ pub struct OrderStatus {
     /// The status is of so many entries.
     pub tree_size: u64,
     /// The first that applies: `requested` (a request waits under a guard), `unfinished` (one waits without a guard),
-    /// `cancelled` (values of a cancelled request are still there, and no later run has erased anything), `in_force`, `done`, or `none`.
+    /// `open` (a hold has lapsed and `released_values` remain, or the record of held values was erased), `cancelled` (values
+    /// that were cancelled are still there, and no later run has erased anything), `in_force`, `done`, or `none`.
     pub state: String,
     /// The values that the order has erased, in all its runs.
     pub values: u64,
@@ -222,8 +224,14 @@ pub struct OrderStatus {
     pub places: Vec<String>,
     /// The requests that wait, by author.
     pub waiting: Vec<WaitingRequests>,
-    /// The values of cancelled requests that are neither erased nor requested again.
+    /// The values of cancelled requests and of a discarded record that are neither erased nor requested again.
     pub cancelled_values: u64,
+    /// The values that holds keep from the order.
+    #[serde(default)]
+    pub held_values: u64,
+    /// The values that holds once kept from the order, and no longer do. A rerun erases them.
+    #[serde(default)]
+    pub released_values: u64,
     /// Whether the order has entries that the caller may not see. The other fields leave those out.
     pub partial: bool,
 }
@@ -285,6 +293,9 @@ pub struct OrderFilePage {
 pub struct RemainingValues {
     /// What holds keep.
     pub held: Vec<HeldPart>,
+    /// How many values those are, each counted once.
+    #[serde(default)]
+    pub held_values: u64,
     /// As [`ForgetPlan::undecided`].
     pub undecided: u64,
     /// Values that no hold keeps: they are only requested, came after the plan, or their hold has ended since. The pause

@@ -389,8 +389,10 @@ async fn customer_learns_no_other_name_after_retention_or_an_erasure_around_a_ho
                 erasure_of(Keys::prefix(b"t/")),
                 scribe_node::node::Writer::Operator(1),
             );
-            let scope =
-                scribe_node::node::erasing::order::Scope { except_held: true, all_versions: false };
+            let scope = scribe_node::node::erasing::order::Scope {
+                except_held: true,
+                ..Default::default()
+            };
             node.components().erasing.order_within(order, scope).await.unwrap();
         }
         let get = async |token: &scribe_client::Token, target: &str| {

@@ -50,9 +50,15 @@ function orderRow(rows) {
     <td>${first.ground} <span>${first.reference}</span></td><td>${first.action === "done" ? "" : first.state.replace("_", " ")}</td></tr>`;
 }
 
+/** @param {any} open of `GET /v1/erasures/orders` */
+const openOrders = (open) => !open?.count ? nothing : html`<section class="commands" role="alert">
+  <h2>${many(open.count, "order")} ${open.count > 1 ? "are" : "is"} open</h2><p>A hold kept values from being erased, and no longer does.</p>
+  ${commands(open.references.slice(0, ROWS).map((/** @type {string} */ name) => [`Finish ${name}`, `scribe forget ${name}`]))}</section>`;
+
 export class Erasures extends Page {
   title = "Erasures";
   found = new Task(this.app);
+  unfinished = new Task(this.app);
   /** Where this page begins, after where those before it began. */
   starts = ["0"];
 
@@ -62,12 +68,13 @@ export class Erasures extends Page {
     // A link to one erasure leads back to the beginning.
     this.starts = [...from && !before.length ? ["0"] : before, String(from)];
     this.found.run((signal) => readOrders(from, signal));
+    this.unfinished.run((signal) => json("v1/erasures/orders", { signal }));
   }
 
   view() {
     const { starts, found: { value, error } } = this;
     const turn = (/** @type {string[]} */ to) => () => this.app.go(pageLink(`erasures/${Number(to.at(-1))}`, { start: to.slice(0, -1) }));
-    return html`<h1>Erasures</h1>${problem(error)}
+    return html`<h1>Erasures</h1>${problem(error ?? this.unfinished.error)}${openOrders(this.unfinished.value)}
       ${!value ? nothing : !value.orders.length ? html`<p class="empty">There are no erasures, holds or rules${starts.length > 1 ? " from here on" : ""}.</p>`
         : html`<div class="keys erasures">${table(["Entry|right", "Appended", "Author", "What", "Why", "State"], value.orders.map(orderRow))}</div>`}
       ${pager("", starts.length > 1 && turn(starts.slice(0, -1)), value?.next && turn([...starts, String(value.next)]))}
@@ -75,7 +82,8 @@ export class Erasures extends Page {
       ${!isStaff() ? nothing : html`<section class="commands">${commands([
         ["See what would be erased", "scribe erase --prefix customers/1042/"],
         ["See who still has the bytes", "scribe erasure status"],
-        ["Forbid erasures", "scribe hold add --prefix customers/1042/"],
+        ["Hold all keys under a prefix", "scribe hold add --prefix customers/1042/"],
+        ["Hold a stream", "scribe hold add audit/app"],
       ])}</section>`}`;
   }
 }

@@ -144,6 +144,10 @@ fn erasures(out: &mut Scrape, node: &Node) {
             node.inner.erasing.request_waiting().as_secs(),
         ),
         (
+            "scribe_erasure_open_orders Orders with values that a hold has kept, and no longer keeps",
+            load(&stats.open_orders),
+        ),
+        (
             "scribe_erasure_interval_seconds The setting `erase_interval`",
             node.base().options.erase_interval_ms / 1_000,
         ),

@@ -6,11 +6,13 @@ mod listed;
 use std::path::PathBuf;
 
 use scribe_client::erasure_list::overlaps;
-use scribe_client::wire::{ErasureOutcome, ErasureRequest};
+use scribe_client::wire::{ERASURE_INDEXES_MAX, ERASURE_LIST_MAX, ErasureOutcome, ErasureRequest};
 use scribe_client::{Client, Keys};
 
 use self::listed::Listed;
-use super::common::erasure::covers::{check_name, count, tell_held, tell_keys};
+use super::common::erasure::covers::{
+    count, tell_held, tell_keys, warn_of_empty, warn_of_keys_under,
+};
 use super::common::erasure::erasing::{FollowArgs, nothing_to_erase};
 use super::common::erasure::erasures::{
     NodeArgs, RangeArgs, ReferenceArgs, expect_start, send, show_counts,
@@ -154,18 +156,14 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     arguments.follow.prepare()?;
     // What came after a count of 0 was not shown.
     let mut done = if has_work(&shown) { ErasureOutcome::default() } else { shown.clone() };
-    for request in requests.iter().filter(|_| has_work(&shown)) {
-        let outcome = send(&client, request).await.map_err(|failure| match done.written {
+    if has_work(&shown) {
+        let sent = send_all(&client, &requests, listed.is_some(), &mut done).await;
+        sent.map_err(|failure| match done.written {
             true => failure
                 .after(format!("{} erased, but not all", counted(done.values, "value")))
                 .hint("the same command erases the rest"),
             false => failure,
         })?;
-        if outcome.requested && !done.entries.is_empty() {
-            let first = outcome.entries.first().copied().unwrap_or_default();
-            say(format_args!("note: request {first} needs a separate confirmation"));
-        }
-        add(&mut done, outcome);
     }
     if beside.erased.written && !done.requested {
         add(&mut done, beside.erased);
@@ -191,6 +189,27 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     let keeps = requests.iter().any(|request| request.tombstones == Some(false));
     arguments.follow.report(&client, output, &done, if keeps { " --no-delete" } else { "" }).await
+}
+
+/// Adds each outcome to `done`. The requests of a list are shortened first.
+async fn send_all(
+    client: &Client,
+    requests: &[ErasureRequest],
+    is_list: bool,
+    done: &mut ErasureOutcome,
+) -> Result<(), Failure> {
+    for group in requests.chunks(ERASURE_LIST_MAX / ERASURE_INDEXES_MAX) {
+        let shortened = if is_list { listed::with_runs(client, group).await? } else { None };
+        for request in shortened.as_deref().unwrap_or(group) {
+            let outcome = send(client, request).await?;
+            if outcome.requested && !done.entries.is_empty() {
+                let first = outcome.entries.first().copied().unwrap_or_default();
+                say(format_args!("note: request {first} needs a separate confirmation"));
+            }
+            add(done, outcome);
+        }
+    }
+    Ok(())
 }
 
 /// An earlier run may have erased the values, and not deleted all keys.
@@ -240,8 +259,10 @@ async fn tell_cover(
     super::common::rebuilt::warn_of_unerased(client, keys).await;
     let is_empty = shown.values == 0 && shown.entries.is_empty() && shown.held.is_empty();
     if let Some(keys) = keys.filter(|_| !arguments.names_versions()) {
-        check_name(client, keys, is_empty && arguments.below.is_none(), ErasureRequest::erase)
-            .await;
+        if is_empty && arguments.below.is_none() {
+            warn_of_empty(keys);
+        }
+        warn_of_keys_under(client, keys).await;
     }
 }
 

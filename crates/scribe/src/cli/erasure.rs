@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use scribe_client::Client;
 use scribe_client::erasure_list::{erases, list_from, transaction_of};
-use scribe_client::wire::{ErasureList, ErasureRequest, ErasureView};
+use scribe_client::wire::{ErasureList, ErasureRequest, ErasureView, OpenOrders};
 
 use super::common::erasure::ages::{parse_age, show_age};
 use super::common::erasure::covers::{tell_entry, tell_keys, warn_of_hold, warn_of_later};
@@ -16,7 +16,7 @@ use super::common::erasure::erasing::{FollowArgs, show_progress, write_list};
 use super::common::erasure::erasures::{
     NodeArgs, author, expect_in_force, in_words, print, send, show_state,
 };
-use super::common::erasure::orders::{is_confirmed, show_waiting};
+use super::common::erasure::orders::{is_confirmed, show_open, show_waiting};
 use super::common::erasure::rules::{DryRunArgs, RuleArgs, dry_run, end_rule, write_rule};
 use super::common::searching::search::counted;
 use super::output::{Failure, say, show_time};
@@ -69,7 +69,7 @@ enum Verb {
     #[command(after_help = "Example: wait until it is done
   $ scribe erasure status T-17 --wait 1h")]
     Status {
-        /// The reference of an erasure order, or the index of an entry [default: the newest erasure and all pending requests]
+        /// The reference of an erasure order, or the index of an entry [default: the newest erasure, pending requests and open orders]
         #[arg(value_name = "REFERENCE|INDEX", value_parser = parse_target)]
         index: Option<Target>,
         #[command(flatten)]
@@ -115,7 +115,10 @@ enum Verb {
         #[command(flatten)]
         node: NodeArgs,
     },
-    /// Cancel all requests of an order, or a single request
+    /// Cancel an order, or a single request
+    ///
+    /// Cancelling an order cancels its pending requests, and discards its record of the values that holds have kept.
+    /// Those values remain, and the end of a hold no longer opens the order.
     #[command(after_help = "Example:
   $ scribe erasure cancel T-17")]
     Cancel {
@@ -262,15 +265,28 @@ async fn check_guard(
     Err(Failure::user("the guard was not set: the answer was not yes"))
 }
 
-/// Lists what waits, and says how far the newest erasure is.
+/// Lists what waits and what is open, and says how far the newest erasure is.
 async fn overview(follow: &FollowArgs, node: &NodeArgs) -> Result<(), Failure> {
-    let all = list_from(&node.connect()?, None, 0).await?.erasures;
+    let client = node.connect()?;
+    let all = list_from(&client, None, 0).await?.erasures;
+    // The records of orders may be in an archive that is unreachable, which is when this command is needed most.
+    let open = client.open_orders().await.unwrap_or_else(|error| {
+        say(format_args!("warning: cannot tell whether any order is open: {error}"));
+        OpenOrders::default()
+    });
+    open.references.iter().for_each(|order| say(format_args!("open: {}", show_open(order))));
+    if let more @ 1.. = open.count.saturating_sub(open.references.len() as u64) {
+        say(format_args!("open: {}", counted(more, "further order")));
+    }
     let waiting = show_waiting(&all);
     // On stderr: scripts read the newest erasure from stdout.
     waiting.iter().for_each(|line| say(format_args!("waiting: {line}")));
     match all.iter().rfind(|view| erases(view)) {
         Some(newest) => status(newest.index, follow, node).await,
-        None if waiting.is_empty() || follow.is_given() || node.output().is_json() => {
+        None if waiting.is_empty() && open.count == 0
+            || follow.is_given()
+            || node.output().is_json() =>
+        {
             Err(Failure::user("there are no erasures visible to you"))
         }
         None => Ok(()),

@@ -22,7 +22,9 @@ use super::common::erasure::ages::parse_period_end;
 use super::common::erasure::covers::show_keys;
 use super::common::erasure::erasing::wait;
 use super::common::erasure::erasures::NodeArgs;
-use super::common::erasure::orders::{call_failed, is_confirmed, progress_bar, show_order};
+use super::common::erasure::orders::{
+    call_failed, is_confirmed, progress_bar, show_exception, show_order,
+};
 use super::common::searching::filter::parse_filter;
 use super::common::searching::search::counted;
 use super::common::verifying::signers::Signers;
@@ -35,7 +37,8 @@ use super::output::{Failure, ProgressUnit, progress, say, show_time};
 /// REFERENCE-DATE.jsonl for `scribe verify`. Keys, timestamps and authors are never erased. Without a terminal, the command
 /// only shows the plan unless you pass --yes. Read replicas erase automatically, and the command does not wait for them.
 ///
-/// To resume the erasure order after a crash, a confirmation or the end of a hold, rerun the command. Existing files are
+/// To resume the erasure order after a crash or a confirmation, rerun the command. The order remembers the values that
+/// holds have kept: after a hold has ended, the reference alone is enough to erase them. Existing files are
 /// never overwritten. Each file lists the erasures of all runs so far, and what remains in the keys that its own run covered.
 ///
 /// Exit code 1 means that the request was rejected, or that values remain that are not under a hold. Exit code 2 means
@@ -47,10 +50,12 @@ use super::output::{Failure, ProgressUnit, progress, say, show_time};
     after_help = "Example: erase a customer's keys, and that customer's events in shared streams
   $ scribe forget T-17 --prefix customers/1042/ --in audit/ --filter user.id=u-1042
 
+Example: erase the values that a hold had kept from that order
+  $ scribe forget T-17
+
 Example: erase all events in a stream from before 2020
   $ scribe forget old-logs --in logs/app --filter @kind:put --time at --until 2020-01-01"
 )]
-#[command(group(clap::ArgGroup::new("places").required(true).multiple(true).args(["key", "prefix", "within", "who"])))]
 pub(crate) struct Arguments {
     /// ID of the erasure order, such as a ticket number: up to 64 characters (A-Z a-z 0-9 - _ .). It is stored
     /// permanently, so do not include a person's name
@@ -218,6 +223,7 @@ async fn finish(
     asked: OrderFileRequest,
 ) -> Result<(), Failure> {
     let output = arguments.node.output();
+    let has_places = asked.request != ForgetRequest::new(&arguments.reference);
     let finishing = async {
         if let Some(newest) = status.newest {
             wait(client, client.erasure(newest).await?, arguments.wait).await?;
@@ -234,10 +240,14 @@ async fn finish(
         Ok(()) if status.partial => {
             "done with your part; the order has other keys, so the file is partial"
         }
+        Ok(()) if !has_places => &format!(
+            "done with the values that holds had kept{}",
+            show_exception(remains.held_values)
+        ),
         Ok(()) if remains.other_places => {
             "done with these places; for a file that lists everything retained, specify all places of the order"
         }
-        Ok(()) => "done",
+        Ok(()) => &format!("done{}", show_exception(remains.held_values)),
     };
     if file.is_some() || output.is_json() {
         let told = json!({"complete": outcome.is_ok(), "file": file, "values": status.values, "partial": status.partial, "remains": remains});

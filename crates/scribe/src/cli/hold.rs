@@ -3,10 +3,11 @@
 use scribe_client::erasure_list::{entries, is_open};
 use scribe_client::wire::ErasureRequest;
 
+use super::common::archived::expect_archived;
 use super::common::erasure::ages::parse_age;
-use super::common::erasure::covers::{check_name, count, note_wide_prefix, tell};
+use super::common::erasure::covers::{count, count_all, note_wide_prefix, tell, warn_of_empty};
 use super::common::erasure::erasures::{NodeArgs, RangeArgs, print};
-use super::common::erasure::rules::{RuleArgs, dry_run, end_rule, write_rule};
+use super::common::erasure::rules::{ExactArgs, RuleArgs, dry_run, end_rule, write_rule};
 use super::output::{Failure, say};
 
 /// Protect keys from erasure, for a legal hold or a mandatory retention period
@@ -29,7 +30,11 @@ pub(crate) struct Arguments {
 #[derive(Debug, clap::Subcommand)]
 enum Verb {
     /// Place a hold on a key or on all keys with a prefix, including future versions
-    #[command(after_help = "Example: hold the whole ledger
+    ///
+    /// A stream is one key, so specify it without --prefix. If the ledger has an archive, the command waits until the
+    /// archive has the hold, and exits with code 2 if it does not. The hold is in force in either case.
+    #[command(after_help = "Example: hold a stream, or the whole ledger
+  $ scribe hold add audit/okta --reference case-88
   $ scribe hold add --prefix \"\" --reference case-88")]
     Add {
         #[command(flatten)]
@@ -38,9 +43,11 @@ enum Verb {
         #[arg(long, value_name = "DURATION", value_parser = parse_age)]
         younger_than: Option<u64>,
         #[command(flatten)]
+        exact: ExactArgs,
+        #[command(flatten)]
         rule: RuleArgs,
     },
-    /// End a hold; retention rules then erase any values that are due
+    /// End a hold, and list the erasure orders that it leaves open; retention rules then erase any values that are due
     #[command(after_help = "Example:
   $ scribe hold end 4711")]
     End {
@@ -60,28 +67,32 @@ enum Verb {
 }
 
 /// # Errors
-/// The caller is no operator (exit 1), or only a request was written (exit 2).
+/// The caller is not an operator, or the name misses its values (exit 1). Only a request was written, or a new hold is not
+/// archived (exit 2).
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
         Verb::Add { younger_than: Some(0), .. } => {
             Err(Failure::user("--younger-than must be above 0").hint("leave it out to hold all"))
         }
-        Verb::Add { range, younger_than, rule: RuleArgs { reference, dry, node } } => {
+        Verb::Add { range, younger_than, exact, rule: RuleArgs { reference, dry, node } } => {
             let (keys, client) = (range.keys()?, node.connect()?);
-            let request = reference.add_to(ErasureRequest::hold(&keys, younger_than));
+            let request =
+                exact.apply_to(reference.add_to(ErasureRequest::hold(&keys, younger_than)));
+            let mut archived = None;
             let found = match dry.dry_run {
                 true => Ok(dry_run(&client, &node, &request, "the hold would keep").await?),
                 false => {
                     // First: the count of a large prefix must not delay the hold.
-                    write_rule(&client, &node, &request).await?;
-                    count(&client, &request).await.inspect(|found| tell("the hold keeps", found))
+                    archived = write_rule(&client, &node, &request).await?.archived;
+                    count(&client, &request.with_range())
+                        .await
+                        .inspect(|found| tell("the hold keeps", found))
                 }
             };
-            let probe = |keys: &_| ErasureRequest::hold(keys, None);
             let is_empty = match found {
                 Ok(found) if younger_than.is_none() || found.values > 0 => found.values == 0,
                 Ok(_) => {
-                    let all = count(&client, &probe(&keys)).await.ok().map(|all| all.values);
+                    let all = count_all(&client, &keys).await.ok();
                     if all.is_some_and(|all| all > 0) {
                         say(format_args!("warning: each value in {keys} is too old for this hold"));
                     }
@@ -96,8 +107,10 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 }
             };
             note_wide_prefix(&keys);
-            check_name(&client, &keys, is_empty, probe).await;
-            Ok(())
+            if is_empty {
+                warn_of_empty(&keys);
+            }
+            expect_archived(archived, "the hold")
         }
         Verb::End { index, rule } => {
             end_rule(&rule, index, "hold", |view| view.action == "hold").await

@@ -9,12 +9,14 @@ use scribe_client::{Client, Keys};
 
 use super::args::read_key;
 use super::common::erasure::ages::{parse_age, show_age};
-use super::common::erasure::covers::{check_name, count, tell, tell_keys, warn_of_positions};
+use super::common::erasure::covers::{
+    count, count_all, tell, tell_keys, warn_of_empty, warn_of_positions,
+};
 use super::common::erasure::erasing::{FollowArgs, RUN_RETENTION};
 use super::common::erasure::erasures::{
     NodeArgs, ReferenceArgs, expect_in_force, expect_start, print, send, show_counts,
 };
-use super::common::erasure::rules::{RuleArgs, end_rule, write_rule};
+use super::common::erasure::rules::{ExactArgs, RuleArgs, end_rule, write_rule};
 use super::output::{Failure, say};
 
 /// Erase values automatically once they reach a given age
@@ -51,6 +53,8 @@ enum Verb {
         /// Erase each value at this age, such as 90d, 18mo or 7y
         #[arg(long, value_name = "DURATION", value_parser = parse_age)]
         after: u64,
+        #[command(flatten)]
+        exact: ExactArgs,
         #[command(flatten)]
         reference: ReferenceArgs,
         /// Set the rule; without this option, the command only counts the values that are due
@@ -95,12 +99,12 @@ enum Verb {
 /// The caller is no operator (exit 1), or only a request was written (exit 2).
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
-        Verb::Set { prefix, key, after, reference, yes, node } => {
+        Verb::Set { prefix, key, after, exact, reference, yes, node } => {
             let keys = match key {
                 Some(key) => Keys::one(&read_key(&key)?),
                 None => expect_start(Keys::prefix(&read_key(&prefix.unwrap_or_default())?))?,
             };
-            let request = reference.add_to(ErasureRequest::retain(&keys, after));
+            let request = exact.apply_to(reference.add_to(ErasureRequest::retain(&keys, after)));
             let client = node.connect()?;
             let due = match yes {
                 true => write_rule(&client, &node, &request).await?,
@@ -108,10 +112,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             };
             warn_of_stops(&client).await;
             warn_of_positions(&client, &keys).await;
-            let probe = |keys: &_| ErasureRequest::hold(keys, None);
-            if due.values == 0 {
-                let is_empty = count(&client, &probe(&keys)).await.is_ok_and(|all| all.values == 0);
-                check_name(&client, &keys, is_empty, probe).await;
+            if due.values == 0 && count_all(&client, &keys).await.is_ok_and(|all| all == 0) {
+                warn_of_empty(&keys);
             }
             if yes {
                 tell("due now:", &due);

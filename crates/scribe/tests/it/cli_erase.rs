@@ -135,7 +135,12 @@ fn holds_guard_and_retention_decide_what_is_erased() {
     says(&node, 0, "erase a/1 --yes", "1 value erased");
 
     says(&node, 1, "retention set  --after 1ms --yes", "empty prefix");
-    says(&node, 1, "retention set logs --after 1ms --yes", "as in `logs/`");
+    says(
+        &node,
+        1,
+        "retention set logs --after 1ms --yes",
+        "run `scribe retention set logs/ --after",
+    );
     says(&node, 0, "retention set logs/ --after 1ms", "would erase now: 1 value of 1 key");
     assert_eq!(node.ok(&["get", "logs/1"]), "old");
     run(&node, 0, "retention set logs/ --after 1ms --yes");

@@ -49,8 +49,8 @@ fn customer_is_forgotten_but_held_invoices_stay_and_are_named() {
 #[test]
 fn each_rule_shows_what_it_covers_and_a_name_that_covers_nothing_gets_a_warning() {
     let node = with_keys(&["mail/1042/1", "mail/1042/2"]);
-    let nothing = ["warning: there is no value in the key `mail/1042`", "use --prefix mail/1042/"];
-    says_all(&node, 0, "hold add mail/1042", &nothing);
+    says(&node, 0, "hold add mail/1043", "warning: there is no value in the key `mail/1043`");
+    says(&node, 0, "erase mail/1042", "use --prefix mail/1042/");
     says_all(&node, 0, "erase mail/104 --yes", &["warning: there is no value"]);
     says(&node, 0, "retention set male/ --after 1d --yes", "warning: there is no value");
     let covers = ["2 values of 2 keys", "keys: mail/1042/1, mail/1042/2"];
@@ -74,7 +74,7 @@ fn each_rule_shows_what_it_covers_and_a_name_that_covers_nothing_gets_a_warning(
 #[test]
 fn request_shows_all_that_its_confirmation_erases() {
     let node = Served::start();
-    fs::write(node.path("events"), "{\"u\":\"ann\"}\n".repeat(30)).unwrap();
+    fs::write(node.path("events"), "{\"u\":\"bob\"}\n{\"u\":\"ann\"}\n".repeat(30)).unwrap();
     node.append_from("s", "events");
     run(&node, 0, "erasure guard --delay 1h");
     list_results(&node, "ann", "s", "u=ann");

@@ -132,3 +132,46 @@ fn long_list_is_checked_whole_before_its_first_batch_is_erased() {
     expect(&node, 0, "1,100 values erased, 0 keys deleted", &format!("{pipe} --yes"));
     assert!(left(&node).is_empty());
 }
+
+fn erase_entries(node: &Served) -> usize {
+    node.ok(&["erasure", "list"]).lines().filter(|line| line.contains("\terase ")).count()
+}
+
+#[test]
+fn run_of_oldest_versions_needs_two_entries_as_with_forget() {
+    let node = with_users(&[&["ann"; 2_100][..], &["bob", "ann"]].concat());
+    append(&node, "t/other", (0..6).map(|n| json!({"n": 3_000 + n, "u": "ann"})));
+    append(
+        &node,
+        "t/third",
+        (0..6).map(|n| json!({"n": 4_000 + n, "u": if n == 0 { "bob" } else { "ann" }})),
+    );
+    let pipe = format!("scribe query t/ u=ann | {ERASE} --yes");
+    expect(&node, 0, "2,112 values erased, 0 keys deleted", &pipe);
+    assert_eq!(left(&node), [2_100, 4_000]);
+    // Two runs, the version after Bob's, and the five that no range can reach without erasing his.
+    assert_eq!((erase_entries(&node), versions(&node, "t/other")), (2 + 2 + 1 + 5, 6));
+}
+
+#[test]
+fn run_is_one_request_under_a_guard_and_goes_around_a_hold() {
+    let node = with_users(&["ann"; 6]);
+    append(&node, "t/other", (6..12).map(|n| json!({"n": n, "u": "ann"})));
+    append(&node, "t/held", (12..18).map(|n| json!({"n": n, "u": "ann"})));
+    run(&node, 0, "hold add t/held");
+    run(&node, 0, "erasure guard --delay 1ms");
+    let pipe = format!("scribe query t/ | {ERASE} --yes");
+    expect(&node, 1, "(held)", &pipe);
+    expect(&node, 2, "only a request", &format!("{pipe} --except-held --json >outcome"));
+    let outcome: serde_json::Value =
+        serde_json::from_slice(&fs::read(node.path("outcome")).unwrap()).unwrap();
+    assert_eq!(
+        json!([outcome["values"], outcome["keys"], outcome["held"][0]["values"]]),
+        json!([12, 2, 6])
+    );
+    let confirm = format!("erasure confirm {}", outcome["entries"][0]);
+    let said = run(&node, 0, &format!("{confirm} --dry-run"));
+    assert!(said.contains("covers 12 values of 2 keys") && !said.contains("warning"), "{said}");
+    says(&node, 0, &confirm, "12 values erased, 0 keys deleted");
+    assert_eq!((left(&node), erase_entries(&node)), (Vec::from_iter(12..18), 2 * 4));
+}

@@ -77,7 +77,7 @@ fn three_places_take_one_command_and_a_rerun_covers_both_runs() {
     expect(
         &node,
         0,
-        "done: wrote T-17-20",
+        "done, except 1 held value: wrote T-17-20",
         &format!("echo T-17 | script -qec 'scribe {FORGET}' /dev/null"),
     );
     let (first, verdict) = finish(&node);
@@ -85,7 +85,12 @@ fn three_places_take_one_command_and_a_rerun_covers_both_runs() {
         verdict.starts_with("proved: order T-17 erased 6 values") && verdict.contains(&stays),
         "{verdict}"
     );
-    expect(&node, 0, "audit/app,c/1/invoices/1,c/10/name\n", "scribe list | cut -f2 | paste -sd,");
+    expect(
+        &node,
+        0,
+        "audit/app,c/1/invoices/1,c/10/name,sources/.ledger/",
+        "scribe list | cut -f2 | paste -sd,",
+    );
     says(
         &node,
         0,

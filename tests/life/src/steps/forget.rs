@@ -20,6 +20,8 @@ struct ForgetOrder {
     is_guarded: bool,
     /// The values that its runs so far must have erased.
     values: u64,
+    /// The values that its newest file shows as held.
+    held: u64,
 }
 
 /// Forgets a person around a hold, and then again after the hold's end.
@@ -28,7 +30,8 @@ pub fn person(life: &mut Life<'_>) -> Done {
     let person = life.person_with(|secret| secret.key == STREAM)?;
     let held = format!("{}card", prefix(person));
     let reference = format!("F-{}", life.fresh());
-    let mut order = ForgetOrder { person, reference, is_guarded: life.one_in(2), values: 0 };
+    let mut order =
+        ForgetOrder { person, reference, is_guarded: life.one_in(2), values: 0, held: 0 };
     life.order(&format!("hold add --prefix {held}"))?;
     if order.is_guarded {
         life.order("erasure guard --delay 1ms")?;
@@ -37,6 +40,14 @@ pub fn person(life: &mut Life<'_>) -> Done {
     life.check(true)?;
     end_guard_and_holds(life, &held)?;
     order.is_guarded = false;
+    let (n, target) = (life.any_running(), format!("/v1/erasures/orders/{}", order.reference));
+    let status =
+        life.until("a node shows the order", |life| Ok(life.nodes[n].get(&target).json()))?;
+    if order.held > 0 && (status["state"] != "open" || status["released_values"] != order.held) {
+        life.note(Err(
+            Rule::Honest.breach("the end of a hold does not open its order", status.to_string())
+        ));
+    }
     order.run(life, None)?;
     // A restore must not find the guard or the hold without its end.
     life.settle()
@@ -68,8 +79,13 @@ impl ForgetOrder {
         let (reference, own) = (&self.reference, prefix(self.person));
         let wait = if life.can_finish() { "20s" } else { "1ms" };
         let (user, own_key) = (self.person + 100, own.trim_end_matches('/'));
+        // The order's record is enough for the values that were held.
+        let places = match self.held > 0 && life.one_in(2) {
+            true => String::new(),
+            false => format!("--prefix {own} --key {own_key} --in {STREAM} --filter user={user}"),
+        };
         let forget = format!(
-            "forget {reference} --prefix {own} --key {own_key} --in {STREAM} --filter user={user} --keep-undecided --wait {wait} --yes --json {SOCKET}"
+            "forget {reference} {places} --keep-undecided --wait {wait} --yes --json {SOCKET}"
         );
         let confirm = format!("erasure confirm {reference} --below {} {SOCKET}", u64::MAX);
         maybe_crash(life, &forget)?;
@@ -120,7 +136,9 @@ impl ForgetOrder {
                 &life.must(n, &format!("verify {file} --vkey vkey --output json"))?.out,
             )
             .unwrap_or_default();
-            is_true &= verdict["order"]["values"] == self.values
+            self.held = staying;
+            is_true &= status["held_values"] == staying
+                && verdict["order"]["values"] == self.values
                 && verdict["order"]["held"][0]["values"].as_u64().unwrap_or(0) == staying;
         }
         if !is_true {

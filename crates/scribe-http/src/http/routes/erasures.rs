@@ -134,7 +134,12 @@ pub(crate) async fn order(
         }
     };
     let (reference, dry_run) = (asked.reference.unwrap_or_default(), asked.dry_run);
-    let scope = Scope { except_held: asked.except_held, all_versions: asked.all_versions };
+    let scope = Scope {
+        except_held: asked.except_held,
+        all_versions: asked.all_versions,
+        through: asked.through.into_iter().flatten().map(LeafIndex::new).collect(),
+        is_named: asked.start.is_none() && asked.start_base64.is_none(),
+    };
     let order = ErasureOrder { what, reference, dry_run, idempotency_key, writer };
     let ordered = app.node.components().erasing.order_within(order, scope).await?;
     let mut told = ErasureOutcome::default();
@@ -151,6 +156,7 @@ pub(crate) async fn order(
     };
     (told.first_keys, told.partly) = (named(&ordered.first_keys), named(&ordered.partly));
     told.would_delete = ordered.would_delete;
+    (told.archived, told.open_orders) = (ordered.archived, ordered.open_orders);
     for kept in &ordered.held {
         let mut held = HeldValues::default();
         (held.hold, held.values, held.keys) = (kept.hold.get(), kept.values, kept.keys);

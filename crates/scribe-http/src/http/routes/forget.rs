@@ -1,4 +1,4 @@
-//! `/v1/erasures/plans`, `/orders` and `/files`: forget a person.
+//! `/v1/erasures/plans`, `/orders`, `/files` and `/runs`: the requests about erasures that may take long.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use axum::Extension;
 use axum::extract::{Request, State};
 use http::HeaderMap;
 use scribe_client::ErrorCode;
-use scribe_client::wire::{ForgetRequest, OrderFileRequest, OrderRequest};
+use scribe_client::wire::{ErasureRunsRequest, ForgetRequest, OrderFileRequest, OrderRequest};
 use scribe_proof::erasure::Erasure;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -179,6 +179,35 @@ pub(crate) async fn status(
             it.app.node.components().erasing.order_status(&reference, &it.of_order).await,
         )
         .await
+    };
+    exchange.reply(work).await
+}
+
+/// `GET /v1/erasures/orders`
+pub(crate) async fn open_orders(
+    State(app): State<App>,
+    Extension(caller): Extension<Caller>,
+    request: Request,
+) -> Reply {
+    let work = |it: Exchange| async move {
+        it.if_still_allowed(it.app.node.components().erasing.open_orders(&it.of_order).await).await
+    };
+    Exchange::new(app, caller, &request).reply(work).await
+}
+
+/// `POST /v1/erasures/runs`
+pub(crate) async fn runs(
+    State(app): State<App>,
+    Extension(caller): Extension<Caller>,
+    operator: Result<Operator, ApiError>,
+    request: Request,
+) -> Reply {
+    let mut exchange = Exchange::new(app, caller, &request);
+    let asked: ErasureRunsRequest =
+        exchange.read(operator, request, limits::JSON_BODY_LENGTH_MAX).await?;
+    let work = |it: Exchange| async move {
+        let erasing = &it.app.node.components().erasing;
+        it.if_still_allowed(erasing.find_runs(asked, it.of_order.writer).await).await
     };
     exchange.reply(work).await
 }

@@ -18,7 +18,9 @@ mod borders;
 pub(super) mod erase;
 pub(super) mod finish;
 pub mod forget;
+mod held_record;
 mod matching;
+mod names;
 pub mod order;
 mod ordering;
 mod owners;
@@ -28,11 +30,16 @@ mod plan;
 pub(super) mod progress;
 pub(super) mod retain;
 mod rolls;
+mod runs;
 mod strictness;
 mod survey;
 mod tombstones;
 mod transaction;
+mod value_set;
 mod view;
+
+#[cfg(feature = "fuzzing")]
+pub use self::held_record::fuzz_held_record;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -44,6 +51,7 @@ use scribe_proof::erasure::InArchive;
 use scribe_proof::index::TreeSize;
 use tokio::time::Instant;
 
+use self::held_record::RecordWatch;
 use super::archiving::Archiving;
 use super::base::Base;
 use super::compression::Compression;
@@ -79,6 +87,10 @@ struct State {
     searching: tokio::sync::Mutex<()>,
     /// Held while this node writes an order, so that its retry finds all entries.
     ordering: tokio::sync::Mutex<()>,
+    /// A cache of the orders' records of held values, by key.
+    record_watches: Arc<tokio::sync::Mutex<BTreeMap<Vec<u8>, RecordWatch>>>,
+    /// This node has changed such a record.
+    record_written: tokio::sync::Notify,
 }
 
 impl Erasing {
@@ -126,7 +138,7 @@ struct Finished {
     ended: Option<Instant>,
 }
 
-/// Counters since the start.
+/// Counters since the start, and a gauge.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct ErasureStats {
@@ -134,4 +146,6 @@ pub struct ErasureStats {
     pub rewritten_bytes: AtomicU64,
     /// Bytes of the archive's objects that it has replaced.
     pub archive_rewritten_bytes: AtomicU64,
+    /// The orders that were open at the last count.
+    pub open_orders: AtomicU64,
 }

@@ -55,13 +55,17 @@ pub struct ErasureOrder {
     pub writer: Writer,
 }
 
-/// What widens or narrows an [`Order::Erase`].
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+/// What widens or narrows an order, and how its keys were given.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Scope {
     /// Erases what no hold covers. Without it, a hold refuses the whole order.
     pub except_held: bool,
     /// With indexes: erases all versions of their keys.
     pub all_versions: bool,
+    /// With indexes: also erases these versions, and all older versions of their keys.
+    pub through: Vec<LeafIndex>,
+    /// The keys of a rule were given as a key or a prefix, which may be mistaken, and not as an exact range.
+    pub is_named: bool,
 }
 
 impl ErasureOrder {
@@ -70,7 +74,7 @@ impl ErasureOrder {
         Self { what, reference: String::new(), dry_run: false, idempotency_key: None, writer }
     }
 
-    pub(super) fn fingerprint(&self, scope: Scope) -> [u8; 16] {
+    pub(super) fn fingerprint(&self, scope: &Scope) -> [u8; 16] {
         let none = Keys::default();
         let (kind, action, keys, indexes) = match &self.what {
             Order::Erase { keys, indexes, ground, below, .. } => {
@@ -90,6 +94,10 @@ impl ErasureOrder {
         // Only if set, so that a retry across an upgrade is the same request.
         let flags = u8::from(scope.except_held) | u8::from(scope.all_versions) << 1;
         bytes.extend(Some(flags).filter(|flags| *flags != 0));
+        if !scope.through.is_empty() {
+            bytes.extend(scope.through.iter().flat_map(|index| index.get().to_be_bytes()));
+            bytes.extend((scope.through.len() as u32).to_be_bytes());
+        }
         sha256(&bytes).as_bytes().first_chunk().copied().unwrap_or_default()
     }
 }
@@ -122,6 +130,10 @@ pub struct Ordered {
     pub requested: bool,
     /// Whether this call has written them.
     pub written: bool,
+    /// After a hold is set or ended, if the ledger has an archive: whether the archive has the change.
+    pub archived: Option<bool>,
+    /// Of the end of a hold: the references of the orders that it leaves open.
+    pub open_orders: Vec<String>,
 }
 
 /// Values that an order leaves out because of one hold. Several holds may keep the same value.
@@ -172,25 +184,26 @@ pub(super) fn invalid(rule: impl ToString, hint: Option<&str>) -> OrderError {
     AppendError::Invalid { rule: rule.to_string(), hint: hint.map(str::to_owned) }.into()
 }
 
+/// The prefix of these keys, if it ends within a name.
+pub(super) fn unfinished_prefix(keys: &Keys) -> Option<&[u8]> {
+    // A byte outside ASCII is part of a letter.
+    let is_in_name = |byte: &u8| byte.is_ascii_alphanumeric() || !byte.is_ascii();
+    keys.as_prefix().filter(|prefix| prefix.last().is_some_and(is_in_name))
+}
+
 impl Order {
-    /// Checks an order whose keys were named by a prefix: `customers/104` would also erase `customers/1042`.
+    /// Checks an erasure whose keys were named by a prefix: `customers/104` would also erase `customers/1042`.
     ///
     /// # Errors
     /// The order erases all values under a prefix that ends within a name.
     pub fn expect_whole_prefix(&self) -> Result<(), OrderError> {
-        let keys = match self {
-            // A repeated erasure was accepted once, perhaps by an earlier release.
-            Order::Erase { ground: Ground::Again, .. } => return Ok(()),
-            Order::Erase { keys, indexes: None, .. } | Order::Rule(Action::Retain { .. }, keys) => {
-                keys
-            }
-            _ => return Ok(()),
+        // A repeated erasure was accepted once, perhaps by an earlier release.
+        let prefix = match self {
+            Order::Erase { ground: Ground::Again, .. } => None,
+            Order::Erase { keys, indexes: None, .. } => unfinished_prefix(keys),
+            _ => None,
         };
-        // A byte outside ASCII is part of a letter.
-        let is_in_name = |byte: &u8| byte.is_ascii_alphanumeric() || !byte.is_ascii();
-        let Some(prefix) = keys.as_prefix().filter(|it| it.last().is_some_and(is_in_name)) else {
-            return Ok(());
-        };
+        let Some(prefix) = prefix else { return Ok(()) };
         let shown = |end: &[u8]| scribe_proof::readable::show_key(&[prefix, end].concat());
         let rule = format!(
             "nothing was erased: the prefix `{}` ends within a name, so it also matches a key like `{}`",

@@ -4,6 +4,7 @@ use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 
 use super::Erasing;
+use super::names::check_rule_name;
 use super::order::{ErasureOrder, Order, OrderError, Ordered, Scope, invalid};
 use super::pause::passes_pause;
 use super::survey::{self, Survey};
@@ -31,9 +32,49 @@ impl Erasing {
             return Err(AppendError::from(Broken::Forbidden(rule.to_owned())).into());
         }
         let size = self.base.barrier().await?;
-        if let Some(earlier) = self.earlier_outcome(&order, scope).await? {
-            return Ok(earlier);
+        let ending = self.hold_ended_by(&order.what)?;
+        let changes_hold =
+            ending.is_some() || matches!(order.what, Order::Rule(Action::Hold { .. }, _));
+        // Before the end is written, so that a failure cannot leave it in force and its orders unnamed.
+        let open_orders = match ending {
+            Some((hold, keys)) if matches!(order.writer, Writer::Operator(_)) => {
+                self.orders_opened_by(hold, &keys).await?.references
+            }
+            _ => Vec::new(),
+        };
+        let waits = changes_hold && !order.dry_run;
+        let mut ordered = match self.earlier_outcome(&order, &scope).await? {
+            Some(earlier) => earlier,
+            None => self.plan_and_write(order, scope, size).await?,
+        };
+        if let Some(newest) = ordered.entries.last().filter(|_| waits) {
+            ordered.archived = self.archiving.confirm_archived(newest.tree_size()).await;
         }
+        Ok(Ordered { open_orders, ..ordered })
+    }
+
+    /// The hold that an order ends, requests to end, or ends by a confirmation.
+    fn hold_ended_by(&self, order: &Order) -> Result<Option<(LeafIndex, Keys)>, ReadError> {
+        self.base.with_erasures(|all| {
+            let index = match *order {
+                Order::End(index) => index,
+                Order::Confirm { request, .. } => match all.entry(request)?.erasure.action {
+                    Action::End { of } => of,
+                    _ => return None,
+                },
+                _ => return None,
+            };
+            let hold = all.entry(index)?.into_owned().erasure;
+            matches!(hold.action, Action::Hold { .. }).then_some((index, hold.keys))
+        })
+    }
+
+    async fn plan_and_write(
+        &self,
+        order: ErasureOrder,
+        scope: Scope,
+        size: TreeSize,
+    ) -> Result<Ordered, OrderError> {
         let template = |action, keys| {
             let mut erasure = Erasure::new(action, keys);
             erasure.reference.clone_from(&order.reference);
@@ -52,7 +93,7 @@ impl Erasing {
                 let whole = template(whole, keys);
                 // First: without the permission, a principal may not learn how many values there are.
                 self.expect_allowed(&whole, &order.writer)?;
-                let terms = Terms { scope, below, is_counted, tombstones };
+                let terms = Terms { scope: scope.clone(), below, is_counted, tombstones };
                 (self.plan_erasure(terms, whole, indexes).await?, tombstones)
             }
             Order::Rule(action, keys) => {
@@ -71,6 +112,12 @@ impl Erasing {
                     && !self.base.access().await?.principals().contains_key(&principal)
                 {
                     return Err(invalid(format!("there is no principal p{principal}"), None));
+                }
+                if scope.is_named {
+                    let (store, rule, dry_run) =
+                        (self.base.store.clone(), rule.clone(), order.dry_run);
+                    let checked = blocking::io(move || check_rule_name(&store, &rule, dry_run));
+                    checked.await.map_err(ReadError::from)??;
                 }
                 let counts = order.dry_run || matches!(action, Action::Retain { .. });
                 (self.plan_rules(vec![rule], counts).await?, false)
@@ -99,7 +146,7 @@ impl Erasing {
         let is_retention =
             matches!(order.what, Order::Rule(Action::Retain { .. }, _)) && !order.dry_run;
         let _running = if is_retention { Some(self.state.retaining.lock().await) } else { None };
-        let mut ordered = self.write_order(&order, scope, plan, tombstones).await?;
+        let mut ordered = self.write_order(&order, &scope, plan, tombstones).await?;
         let is_rule = |all: &Erasures, index: &LeafIndex| {
             all.retentions().any(|(rule, _)| rule.index == *index)
         };
@@ -254,7 +301,7 @@ impl Erasing {
     async fn write_order(
         &self,
         order: &ErasureOrder,
-        scope: Scope,
+        scope: &Scope,
         plan: TransactionPlan,
         tombstones: bool,
     ) -> Result<Ordered, OrderError> {
@@ -378,7 +425,7 @@ impl Erasing {
     async fn earlier_outcome(
         &self,
         order: &ErasureOrder,
-        scope: Scope,
+        scope: &Scope,
     ) -> Result<Option<Ordered>, OrderError> {
         let Some(key) = order.idempotency_key.as_deref().filter(|_| !order.dry_run) else {
             return Ok(None);

@@ -16,6 +16,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use super::borders::PermissionBorders;
 use super::matching::Found;
 use super::survey::{Erased, Survey, size_at_age};
+use super::value_set::ValueSet;
 use super::view::{LedgerView, fold_entry};
 use crate::ledger::erasures::Erasures;
 use crate::ledger::erasures::compact::CompactErasures as _;
@@ -47,6 +48,8 @@ pub(super) struct Plan {
     pub(super) found: Survey,
     /// What each hold keeps.
     pub(super) held: BTreeMap<LeafIndex, Survey>,
+    /// What they keep together.
+    pub(super) kept: ValueSet,
 }
 
 impl Plan {
@@ -196,6 +199,9 @@ impl<'a, V: LedgerView> Planner<'a, V> {
             let both = Keys::between((&keys.start).max(&held.start), end.map(Vec::as_slice));
             let found =
                 Survey::of_range(self.view, &both, (self.held_from(age_ms)?, size), Erased::Skip)?;
+            if let Some((_, newest)) = found.span {
+                self.plan.kept.add_range(both, newest.tree_size());
+            }
             self.plan.held.entry(hold.index).or_default().add(found);
         }
         Ok(())
@@ -209,12 +215,13 @@ impl<'a, V: LedgerView> Planner<'a, V> {
         {
             let from = self.held_from(age_ms)?.get();
             let older = indexes.partition_point(|index| *index < from);
-            self.plan.held.entry(hold.index).or_default().count_versions(
+            let kept = self.plan.held.entry(hold.index).or_default().count_versions(
                 self.view,
                 key,
                 &indexes[older..],
                 false,
             )?;
+            self.plan.kept.add_versions(key, kept);
             unheld = unheld.min(older);
         }
         let left =
@@ -268,35 +275,44 @@ impl<'a, V: LedgerView> Planner<'a, V> {
     }
 }
 
-/// Plans an order among the first `size` leaves: all versions of some keys and prefixes, and the versions that were `found`.
-/// Also returns the oldest of those that a hold keeps.
+/// Counts which of these values go and which stay, without the work of joining runs.
+pub(super) fn plan_values(
+    view: &impl LedgerView,
+    around: &HoldsAround,
+    values: ValueSet,
+) -> io::Result<Plan> {
+    Ok(planner_of(view, around, values)?.plan)
+}
+
+/// Plans the erasure of these values in the fewest entries.
 pub(super) fn plan_order(
     view: &impl LedgerView,
     around: &HoldsAround,
-    ranges: &[Keys],
-    found: Found,
-    size: TreeSize,
-) -> io::Result<(Plan, Option<u64>)> {
+    values: ValueSet,
+) -> io::Result<Plan> {
+    let mut planner = planner_of(view, around, values)?;
+    planner.join_runs()?;
+    Ok(planner.plan)
+}
+
+fn planner_of<'a, V: LedgerView>(
+    view: &'a V,
+    around: &'a HoldsAround,
+    values: ValueSet,
+) -> io::Result<Planner<'a, V>> {
     let mut planner = Planner::new(view, around, true);
-    // Keys and prefixes overlap only if one contains the other.
-    let is_widest =
-        |keys: &&Keys| !ranges.iter().any(|other| other != *keys && other.contains(keys));
-    for keys in BTreeSet::from_iter(ranges.iter().filter(is_widest)) {
-        planner.add_range(keys, size)?;
+    let ValueSet { ranges, versions } = values.disjoint();
+    for (keys, below) in ranges {
+        planner.add_range(&keys, below)?;
     }
     // A search deletes no key, because nothing tells a stream from a row.
     let deletable = planner.plan.found.deletable;
-    let mut oldest_held = None;
-    for (key, indexes) in
-        found.into_iter().filter(|(key, _)| !ranges.iter().any(|keys| keys.has(key)))
-    {
-        let unheld = planner.add_versions(&key, &indexes)?;
-        oldest_held = indexes.get(unheld).copied().into_iter().chain(oldest_held).min();
+    for (key, indexes) in versions {
+        planner.add_versions(&key, &indexes)?;
     }
-    planner.join_runs()?;
-    let mut plan = planner.plan;
+    let plan = &mut planner.plan;
     plan.found.deletable = deletable;
     plan.ranges.retain(|part| part.needed.is_some() || part.deletes);
     plan.held.retain(|_, held| held.values > 0);
-    Ok((plan, oldest_held))
+    Ok(planner)
 }

@@ -9,7 +9,9 @@ use scribe_proof::leaf::LeafKind;
 
 use super::Erasing;
 use super::borders::PermissionBorders;
-use super::order::Ordered;
+use super::matching::Found;
+use super::order::{OrderError, Ordered, invalid};
+use super::value_set::ValueSet;
 use super::view::LedgerView;
 use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::limits;
@@ -19,6 +21,8 @@ use crate::world::blocking;
 
 /// Keys that a count names.
 const FIRST_KEYS_MAX: usize = 5;
+/// Versions that are read at once, to find a value that stays.
+const PAGE: usize = 256;
 
 /// The values of some keys that are not erased yet.
 #[derive(Debug, Default)]
@@ -166,6 +170,8 @@ impl Survey {
         self.below = self.below.max(other.below);
         self.span =
             self.span.into_iter().chain(other.span).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));
+        // Single versions of the same key may follow.
+        self.last_key = other.last_key;
         self.first_keys.extend(other.first_keys);
         self.first_keys.truncate(FIRST_KEYS_MAX);
         self.earlier.extend(other.earlier);
@@ -202,7 +208,7 @@ impl Erasing {
         let (store, now_ms) = (self.base.store.clone(), self.base.ledger_time_ms());
         let found = blocking::io(move || {
             let (mut total, mut has_lost) = (Survey::default(), false);
-            let mut has_range = false;
+            let mut ranges = ValueSet::default();
             for mut erasure in entries {
                 let mut has_ended = false;
                 // The end of a request for the end of a hold is about that hold's keys.
@@ -213,19 +219,30 @@ impl Erasing {
                 }
                 has_lost |= counts_lost(&erasure);
                 let Erasure { action, keys, .. } = erasure;
-                has_range |= matches!(action, Action::Erase { only_last: false, .. });
                 match action {
-                    // Behind a range, it repeats one of its versions: see `keep_keys` in `transaction.rs`.
-                    Action::Erase { only_last: true, .. } if has_range => {}
+                    // It repeats a version of an earlier range: see `keep_keys` in `transaction.rs`.
+                    Action::Erase { below, only_last: true, .. }
+                        if below
+                            .last_index()
+                            .is_some_and(|index| ranges.has(&keys.start, index)) => {}
                     Action::Erase { below, only_last: true, .. } => {
+                        let keys_before = total.keys;
                         total.count_versions(&store, &keys.start, &[below.get() - 1], has_lost)?;
+                        if ranges.ranges.contains_key(&keys) {
+                            total.keys = keys_before;
+                            total.first_keys.truncate(keys_before as usize);
+                        }
                     }
-                    Action::Erase { below, .. } => total.add(Survey::of_range(
-                        &store,
-                        &keys,
-                        (TreeSize::EMPTY, below),
-                        Erased::Current { counts_lost: has_lost },
-                    )?),
+                    Action::Erase { below, .. } => {
+                        let erased = Erased::Current { counts_lost: has_lost };
+                        total.add(Survey::of_range(
+                            &store,
+                            &keys,
+                            (TreeSize::EMPTY, below),
+                            erased,
+                        )?);
+                        ranges.ranges.insert(keys, below);
+                    }
                     Action::Retain { age_ms } if !has_ended => total
                         .add(due(&store, &keys, age_ms, now_ms, &PermissionBorders::default())?.1),
                     Action::Hold { age_ms } => {
@@ -317,4 +334,43 @@ pub(super) fn key_of_put(
     let Some(entry) = store.entry(index)? else { return Ok(None) };
     let leaf = entry.parsed()?;
     Ok((leaf.kind == LeafKind::Put && keys.has(leaf.key)).then(|| leaf.key.to_vec()))
+}
+
+/// Sorts some puts by their keys, or names the first index that is not a put of these keys among the first `below` entries.
+pub(super) fn puts_by_key(
+    store: &Store,
+    keys: &Keys,
+    indexes: impl Iterator<Item = LeafIndex>,
+    below: TreeSize,
+) -> io::Result<Result<Found, OrderError>> {
+    let mut versions = Found::new();
+    for index in BTreeSet::from_iter(indexes) {
+        let Some(key) = key_of_put(store, keys, index)?.filter(|_| below.contains(index)) else {
+            let rule = format!("entry {index} is no value of {keys} below entry {below}");
+            return Ok(Err(invalid(rule, None)));
+        };
+        versions.entry(key).or_default().push(index.get());
+    }
+    Ok(Ok(versions))
+}
+
+/// Whether a key has a value that is not erased, after the first `from` entries and other than these sorted versions.
+pub(super) fn has_other_value(
+    store: &Store,
+    key: &[u8],
+    from: TreeSize,
+    going: &[u64],
+) -> io::Result<bool> {
+    let mut below = store.applied_size();
+    let reached = from.max(store.with_erasures(|all| all.reached(&Keys::one(key)))?);
+    while below > reached {
+        let page = store.history(key, below, PAGE)?;
+        let puts = page.iter().filter(|it| it.kind == LeafKind::Put && !from.contains(it.index));
+        let mut others = puts.filter(|put| going.binary_search(&put.index.get()).is_err());
+        if store.with_erasures(|all| others.any(|put| all.erased_by(key, put.index).is_none()))? {
+            return Ok(true);
+        }
+        below = page.get(PAGE - 1).map_or(TreeSize::EMPTY, |last| TreeSize::new(last.index.get()));
+    }
+    Ok(false)
 }

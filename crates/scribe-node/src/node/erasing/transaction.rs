@@ -1,27 +1,20 @@
 //! What one request to `POST /v1/erasures` writes: a plan that fits into one transaction.
 
-use std::collections::BTreeSet;
 use std::io;
 
 use scribe_proof::erasure::{Action, Erasure, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::LeafKind;
 
 use super::Erasing;
 use super::borders::PermissionBorders;
-use super::matching::Found;
 use super::order::{Kept, OrderError, Scope, invalid};
 use super::plan::{HoldsAround, Planner, entry, holds_since, version_entries};
-use super::survey::{Survey, counts_lost, key_of_put};
+use super::survey::{Survey, counts_lost, has_other_value, key_of_put, puts_by_key};
 use crate::ledger::erasures::Erasures;
-use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::limits;
 use crate::node::error::ReadError;
 use crate::store::Store;
 use crate::world::blocking;
-
-/// Versions that are read at once, to find a value that stays.
-const PAGE: usize = 256;
 
 /// What an order writes.
 #[derive(Debug, Default)]
@@ -59,10 +52,12 @@ impl Erasing {
         whole: Erasure,
         indexes: Option<Vec<LeafIndex>>,
     ) -> Result<TransactionPlan, OrderError> {
-        let Terms { scope, below, is_counted, .. } = terms;
+        let Terms { ref scope, below, is_counted, .. } = terms;
         let most = limits::ERASURES_AT_ONCE_MAX;
-        if let Some(found) =
-            indexes.as_ref().map(Vec::len).filter(|found| !(1..=most).contains(found))
+        if let Some(found) = indexes
+            .as_ref()
+            .map(|some| some.len() + scope.through.len())
+            .filter(|found| !(1..=most).contains(found))
         {
             return Err(invalid(
                 format!("1 to {most} versions are erased at once, found {found}"),
@@ -110,15 +105,14 @@ fn plan(
     indexes: Option<Vec<LeafIndex>>,
 ) -> io::Result<Result<TransactionPlan, OrderError>> {
     let (keys, below) = (&whole.keys, terms.below);
-    let mut versions = Found::new();
-    for index in indexes.iter().flatten().copied().collect::<BTreeSet<_>>() {
-        let Some(key) = key_of_put(store, keys, index)?.filter(|_| below.contains(index)) else {
-            return Ok(Err(invalid(
-                format!("entry {index} is no value of {keys} below entry {below}"),
-                None,
-            )));
-        };
-        versions.entry(key).or_default().push(index.get());
+    let listed = puts_by_key(store, keys, indexes.iter().flatten().copied(), below)?;
+    let run_ends = puts_by_key(store, keys, terms.scope.through.iter().copied(), below)?;
+    let (mut versions, run_ends) = match (listed, run_ends) {
+        (Ok(listed), Ok(run_ends)) => (listed, run_ends),
+        (Err(error), _) | (_, Err(error)) => return Ok(Err(error)),
+    };
+    for key in run_ends.keys() {
+        versions.entry(key.clone()).or_default();
     }
     let mut planner = Planner::new(store, around, counts_lost(whole));
     if indexes.is_none() {
@@ -130,8 +124,13 @@ fn plan(
     }
     let mut partly = Vec::new();
     for (key, going) in &mut versions {
+        let from = run_ends.get(key).and_then(|ends| ends.last()).map_or(0, |end| end + 1);
+        if from > 0 {
+            planner.add_range(&Keys::one(key), TreeSize::new(from))?;
+            going.retain(|index| *index >= from);
+        }
         going.truncate(planner.add_versions(key, going)?);
-        if !going.is_empty() && keeps_a_value(store, key, going)? {
+        if !going.is_empty() && has_other_value(store, key, TreeSize::new(from), going)? {
             partly.push(key.clone());
         }
     }
@@ -148,7 +147,7 @@ fn plan(
                 empty.map(|part| entry(whole, part.keys.clone(), newest.tree_size(), false)),
             );
         }
-        if !terms.tombstones && plan.found.deletable > 0 {
+        if !terms.tombstones && plan.found.deletable > 0 && plan.versions.is_empty() {
             keep_keys(store, &mut entries)?;
         }
     }
@@ -168,20 +167,4 @@ fn keep_keys(store: &Store, entries: &mut Vec<Erasure>) -> io::Result<()> {
         entries.push(entry(first, Keys::one(&key), below, true));
     }
     Ok(())
-}
-
-/// Whether a key has a value that is not erased, beside these sorted versions of it.
-fn keeps_a_value(store: &Store, key: &[u8], going: &[u64]) -> io::Result<bool> {
-    let mut below = store.applied_size();
-    let reached = store.with_erasures(|all| all.reached(&Keys::one(key)))?;
-    while below > reached {
-        let page = store.history(key, below, PAGE)?;
-        let puts = page.iter().filter(|version| version.kind == LeafKind::Put);
-        let mut others = puts.filter(|put| going.binary_search(&put.index.get()).is_err());
-        if store.with_erasures(|all| others.any(|put| all.erased_by(key, put.index).is_none()))? {
-            return Ok(true);
-        }
-        below = page.get(PAGE - 1).map_or(TreeSize::EMPTY, |last| TreeSize::new(last.index.get()));
-    }
-    Ok(false)
 }

@@ -189,12 +189,11 @@ fn in_force(view: &ErasureView) -> Option<Numbered> {
 pub fn request(entry: &Erasure) -> ErasureRequest {
     let mut request = match entry.action {
         Action::End { of } => ErasureRequest::end(of.get()),
-        Action::Retain { age_ms } => {
-            ErasureRequest::retain(&entry.keys, age_ms).with_prefix_as_range()
-        }
+        Action::Retain { age_ms } => ErasureRequest::retain(&entry.keys, age_ms),
         Action::Hold { age_ms } if age_ms > 0 => ErasureRequest::hold(&entry.keys, Some(age_ms)),
         _ => ErasureRequest::hold(&entry.keys, None),
     };
     request.reference = Some(entry.reference.clone()).filter(|text| !text.is_empty());
-    request
+    // The newer ledger has accepted its name.
+    request.with_range()
 }

@@ -6,6 +6,7 @@
 pub(super) mod beginning;
 mod consensus_alone;
 pub(super) mod founding;
+mod new_origin;
 pub(super) mod opening;
 pub(super) mod restriction;
 
@@ -208,6 +209,9 @@ impl Node {
         restore::refuse_unfinished(&options)?;
         let mut options = options;
         let files = ClusterFiles::load(&options.key_dir)?;
+        if files.is_none() {
+            new_origin::check(&options, &*disk)?;
+        }
         let port = match &files {
             Some(files) => Some(open_port(&mut options, files).await?),
             None => None,
@@ -400,6 +404,10 @@ impl Node {
             self.start_in(|node| &node.inner.erasing, finish::FinishErasures);
             self.start_in(|node| &node.inner.compression, compression::CompressRuns);
             self.start_in(|node| &node.inner.erasing, retain::Retain::default());
+            self.start_in(
+                |node| &node.inner.erasing,
+                super::erasing::forget::open_orders::CountOpenOrders,
+            );
             let period = Duration::from_millis(self.base().options.archive_scrub_ms);
             if !period.is_zero() && self.inner.archiving.evicted().is_some() {
                 self.start_in(|node| &node.inner.archiving, ScrubArchive::new(period));

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read as _};
 use std::path::Path;
 
-use scribe_client::wire::{ERASURE_INDEXES_MAX, ErasureRequest};
+use scribe_client::wire::{ERASURE_INDEXES_MAX, ErasureRequest, ErasureRunsRequest};
 use scribe_client::{Client, ErrorCode, Keys};
 use scribe_convert::input::{Text, without_mark};
 use scribe_proof::field::parse_time_or_day;
@@ -126,6 +126,31 @@ impl Listed {
         }
         failure
     }
+}
+
+/// Requests that erase the same values in fewer entries. `None` if these have no run of a key's oldest values.
+pub(super) async fn with_runs(
+    client: &Client,
+    requests: &[ErasureRequest],
+) -> Result<Option<Vec<ErasureRequest>>, Failure> {
+    // The request that was counted last has the largest size.
+    let Some(template) = requests.iter().max_by_key(|request| request.below) else {
+        return Ok(None);
+    };
+    let keys = template.keys().ok().flatten().unwrap_or_default();
+    let listed = requests.iter().flat_map(|request| request.indexes.iter().flatten().copied());
+    let runs = client.erasure_runs(&ErasureRunsRequest::new(&keys, listed.collect())).await?;
+    let (mut through, mut indexes) = (runs.through.iter().copied(), runs.indexes.iter().copied());
+    let mut shortened = Vec::new();
+    while indexes.len() > 0 {
+        // Half, because each request needs a single version, and there are at least as many of those.
+        let ends = Vec::from_iter(through.by_ref().take(ERASURE_INDEXES_MAX / 2));
+        let mut request = template.clone();
+        request.indexes = Some(indexes.by_ref().take(ERASURE_INDEXES_MAX - ends.len()).collect());
+        request.through = (!ends.is_empty()).then_some(ends);
+        shortened.push(request);
+    }
+    Ok((!runs.through.is_empty()).then_some(shortened))
 }
 
 fn invalid_line(name: &str, number: u64, problem: &str) -> Failure {

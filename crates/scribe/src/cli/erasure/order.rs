@@ -13,16 +13,25 @@ async fn find(client: &Client, reference: &str) -> Result<OrderStatus, Failure> 
     let status = client.order_status(reference).await.map_err(call_failed)?;
     if status.began_ms.is_none() {
         return Err(Failure::user(format!("there is no order {reference} that you may see"))
-            .hint("`scribe erasure status` lists what waits. A rule, or an erasure on another ground, goes by its index. An order whose values are all held has no entry"));
+            .hint("`scribe erasure status` lists what waits. A rule, or an erasure on another ground, goes by its index."));
     }
     Ok(status)
 }
 
-/// Prints the status of an order. Fails if none of its requests waits.
-async fn show_requests(client: &Client, reference: &str) -> Result<OrderStatus, Failure> {
+/// Whether cancelling the order would give up values that holds have kept.
+fn has_record(status: &OrderStatus) -> bool {
+    status.state == "open" || status.held_values + status.released_values > 0
+}
+
+/// Prints the status of an order. Fails if none of its requests waits, unless it passes the test.
+async fn show_requests(
+    client: &Client,
+    reference: &str,
+    test: fn(&OrderStatus) -> bool,
+) -> Result<OrderStatus, Failure> {
     let status = find(client, reference).await?;
     say(show_order(&status));
-    if status.waiting.is_empty() {
+    if status.waiting.is_empty() && !test(&status) {
         return Err(Failure::user(format!(
             "nothing was changed: order {reference} has no request that waits"
         )));
@@ -86,7 +95,7 @@ pub(super) async fn confirm(
     node: &NodeArgs,
 ) -> Result<(), Failure> {
     let client = node.connect()?;
-    let shown = show_requests(&client, reference).await?;
+    let shown = show_requests(&client, reference, |_| false).await?;
     // Anyone who may erase can write a request under any reference.
     if shown.waiting.len() > 1 && below.is_none() {
         return Err(Failure::user(format!(
@@ -118,8 +127,10 @@ pub(super) async fn cancel(
     node: &NodeArgs,
 ) -> Result<(), Failure> {
     let client = node.connect()?;
-    let mut request =
-        OrderRequest::cancel(reference, show_requests(&client, reference).await?.tree_size);
+    let mut request = OrderRequest::cancel(
+        reference,
+        show_requests(&client, reference, has_record).await?.tree_size,
+    );
     request.dry_run = dry.dry_run;
     let status = client.send_order(&request, &progress_bar()).await.map_err(call_failed)?;
     if dry.dry_run {

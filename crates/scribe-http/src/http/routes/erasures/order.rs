@@ -15,6 +15,7 @@ const FIELDS: [(&str, &[&str]); 8] = [
             "keys",
             "index",
             "indexes",
+            "through",
             "ground",
             "below",
             "tombstones",
@@ -83,6 +84,7 @@ fn check_fields(asked: &ErasureRequest, has_keys: bool) -> Result<(), ApiError> 
         ("keys", has_keys),
         ("index", asked.index.is_some()),
         ("indexes", asked.indexes.is_some()),
+        ("through", asked.through.is_some()),
         ("ground", asked.ground.is_some()),
         ("below", asked.below.is_some()),
         ("tombstones", asked.tombstones.is_some()),
@@ -117,6 +119,11 @@ fn check_format(order: &Order, asked: &ErasureRequest) -> Result<(), ApiError> {
 }
 
 fn indexes(asked: &ErasureRequest) -> Result<Option<Vec<LeafIndex>>, ApiError> {
+    if asked.through.is_some() && (asked.indexes.is_none() || asked.all_versions) {
+        return Err(ApiError::invalid_argument(
+            "through requires indexes, and cannot be used with all_versions",
+        ));
+    }
     let indexes = match (&asked.index, &asked.indexes) {
         (None, None) if asked.all_versions => {
             return Err(ApiError::invalid_argument(

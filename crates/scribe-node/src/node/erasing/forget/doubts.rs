@@ -15,10 +15,11 @@ use super::status::{OrderEntry, fold_values, order_entries};
 use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::ledger::erasures::{Erasures, State};
 use crate::limits::PAGE_LIMIT_MAX;
-use crate::node::erasing::matching::{Found, Matches};
+use crate::node::erasing::matching::Matches;
 use crate::node::erasing::order::{OrderError, invalid};
 use crate::node::erasing::strictness::expect_names;
 use crate::node::erasing::survey::{Erased, Survey};
+use crate::node::erasing::value_set::ValueSet;
 use crate::node::reading::has_no_version;
 use crate::store::Store;
 
@@ -156,17 +157,13 @@ pub(super) fn check_requests(
     store: &Store,
     (reference, author): (&str, &[u8]),
     selection: &Selection,
-    found: &Found,
+    planned: &ValueSet,
 ) -> io::Result<Result<Option<String>, OrderError>> {
     let searched =
         Vec::from_iter(selection.searches.iter().map(|(prefix, _)| Keys::of_name(prefix)));
     if store.with_erasures(|all| all.guard().is_none())? {
         return Ok(Ok(None));
     }
-    let is_stray = |key: &[u8], index: LeafIndex| {
-        !selection.ranges.iter().any(|keys| keys.has(key))
-            && found.get(key).is_none_or(|indexes| indexes.binary_search(&index.get()).is_err())
-    };
     let mut other_places = Vec::new();
     for entry in order_entries(store, reference, LeafIndex::FIRST)? {
         let OrderEntry { logged, state: State::Requested, .. } = entry? else { continue };
@@ -174,7 +171,7 @@ pub(super) fn check_requests(
             continue;
         }
         let note_stray = |(any, first): &mut (bool, Option<LeafIndex>), key: &[u8], index| {
-            if is_stray(key, index) {
+            if !planned.has(key, index) {
                 *any = true;
                 *first = first.or(searched.iter().any(|keys| keys.has(key)).then_some(index));
             }

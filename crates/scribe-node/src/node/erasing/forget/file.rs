@@ -163,7 +163,7 @@ impl PageDraft {
     }
 
     fn end(&mut self, mut remains: RemainingValues) {
-        remains.other_places = self.cursor.has_other_places;
+        remains.other_places |= self.cursor.has_other_places;
         for held in &remains.held {
             self.push(LeafIndex::new(held.hold), Vec::new(), held.values, held.until_ms);
         }
@@ -177,6 +177,8 @@ impl PageDraft {
         end.left = remains.left;
         end.other_places = remains.other_places;
         self.places.iter().for_each(|keys| add_place(&mut end.places, keys));
+        end.places
+            .extend(self.places.is_empty().then(|| "the order's record of held values".to_owned()));
         if let Some(last) = self.lines.last_mut() {
             last.note.end = Some(end);
         }
@@ -185,14 +187,16 @@ impl PageDraft {
 }
 
 impl Erasing {
-    /// Chooses the lines of the next page of an order's file. It needs the permissions of [`Self::plan_forget`].
+    /// Chooses the lines of the next page of an order's file, and with the last page records what holds keep. It needs
+    /// the permissions of [`Self::plan_forget`].
     pub fn draft_page<'a>(
         &'a self,
         asked: &'a OrderFileRequest,
         caller: &'a OrderCaller,
     ) -> BoxFuture<'a, Result<PageDraft, OrderError>> {
         Box::pin(async move {
-            let places = self.allowed_selection(&asked.request, caller).await?.places();
+            let (selection, record) = self.allowed_selection(&asked.request, caller).await?;
+            let places = selection.places();
             let cursor =
                 asked.cursor.as_deref().map_or(Some(FileCursor::default()), FileCursor::parse);
             let cursor =
@@ -207,7 +211,13 @@ impl Erasing {
             let mut draft =
                 self.read_store(move |store| draft.with_erasures(store, &*visibility)).await??;
             if !draft.has_next {
-                draft.end(self.remaining_values(&asked.request, asked.since, caller).await?);
+                let (remains, kept) =
+                    self.remaining_values(&asked.request, asked.since, caller).await?;
+                // Otherwise nothing was ordered, and the record would make the order look done.
+                if draft.done.is_some() || remains.left == 0 {
+                    self.record_held(&draft.reference, record, (kept, &remains.held)).await?;
+                }
+                draft.end(remains);
             }
             Ok(draft)
         })

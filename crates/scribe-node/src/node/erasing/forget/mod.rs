@@ -4,6 +4,8 @@
 pub mod caller;
 mod doubts;
 pub mod file;
+mod held;
+pub(crate) mod open_orders;
 mod planning;
 mod row_history;
 mod rows;

@@ -18,6 +18,7 @@ use scribe_proof::readable::show_key;
 
 use super::caller::OrderCaller;
 use super::doubts::{check_names, check_requests, check_search, is_stream, note_pending};
+use super::held::{RecordState, StoredRecord, count_held, lasting_holds, partial_for_caller};
 use super::row_history::RowReader;
 use super::rows::RowSearch;
 use super::selection::{Selection, overrides_filter, whole_entry};
@@ -30,9 +31,9 @@ use crate::node::ReadError;
 use crate::node::erasing::Erasing;
 use crate::node::erasing::matching::{FilterEvaluator, Found, Matches};
 use crate::node::erasing::order::{OrderError, invalid};
-use crate::node::erasing::pause::{is_stop, without_pauses};
-use crate::node::erasing::plan::{HoldsAround, Plan, holds_since, plan_order};
-use crate::node::erasing::view::{RequestedPuts, WithRequests};
+use crate::node::erasing::pause::is_stop;
+use crate::node::erasing::plan::{HoldsAround, Plan, holds_since, plan_order, plan_values};
+use crate::node::erasing::value_set::ValueSet;
 use crate::node::reading::Reading;
 use crate::node::reading::query::{ListedVersions, Page, PageWanted, QueryError, Start, page};
 use crate::node::reading::tables::read_connectors;
@@ -60,6 +61,10 @@ enum SearchPurpose {
     Count { since: u64 },
 }
 
+fn oldest_version(values: &ValueSet) -> Option<u64> {
+    values.versions.values().filter_map(|indexes| indexes.first().copied()).min()
+}
+
 fn too_many(what: &str, allowed: u64) -> OrderError {
     let rule = format!(
         "nothing was erased: one run takes at most {} {what}, found more",
@@ -82,7 +87,7 @@ impl Erasing {
     ) -> BoxFuture<'a, Result<ForgetPlan, OrderError>> {
         Box::pin(async move {
             let mut shown = ForgetPlan::default();
-            let selection = self.allowed_selection(request, caller).await?;
+            let (selection, record) = self.allowed_selection(request, caller).await?;
             shown.earlier = self.order_status(&request.reference, caller).await?;
             shown.tree_size = shown.earlier.tree_size;
             let size = TreeSize::new(shown.tree_size);
@@ -90,31 +95,37 @@ impl Erasing {
             shown.notes = self
                 .read_store(move |store| check_names(store, &own, size, &*visibility))
                 .await??;
-            let searched = self
+            let mut searched = self
                 .search(&request.reference, &selection, (SearchPurpose::Plan, size), caller)
                 .await?;
             let (own, reference) = (selection.clone(), request.reference.clone());
             let author = caller.writer.author();
+            let mut values =
+                ValueSet::new(&selection.ranges, size, std::mem::take(&mut searched.found));
+            let (recorded, _) = self.erasable_values(&record, caller);
             let checked = self.read_store(move |store| {
-                Ok(check_requests(store, (&reference, &author), &own, &searched.found)?
-                    .map(|warning| (searched, warning)))
+                values.add(recorded);
+                Ok(check_requests(store, (&reference, &author), &own, &values)?
+                    .map(|warning| (values, warning)))
             });
-            let (searched, warning) = checked.await??;
+            let (values, warning) = checked.await??;
             shown.notes.extend(warning);
+            shown.notes.extend(matches!(record.state, RecordState::Unreadable).then(|| {
+                "warning: the order's record of held values was erased, and this run replaces it, so specify all keys and filters of the order".to_owned()
+            }));
             // A request may be cancelled, so the file's search must meet its versions again.
-            let requested =
-                searched.found.values().filter_map(|indexes| indexes.first().copied()).min();
-            let requested = requested.filter(|_| !shown.earlier.waiting.is_empty());
+            let requested = oldest_version(&values).filter(|_| !shown.earlier.waiting.is_empty());
             let places = selection.places();
-            let (plan, oldest_held) = self
-                .plan_around_holds(Some(request.reference.clone()), selection, searched.found, size)
-                .await?;
+            let mut plan = self.plan_around_holds(request.reference.clone(), values).await?;
             if plan.entry_count() > ORDER_ENTRIES_MAX {
                 return Err(too_many("single versions", ORDER_ENTRIES_MAX as u64));
             }
-            let staying = [oldest_held, searched.undecided.first().copied(), requested];
+            let staying =
+                [oldest_version(&plan.kept), searched.undecided.first().copied(), requested];
             shown.since = staying.into_iter().flatten().fold(size.get(), u64::min);
             shown.held = self.held_parts(&plan).await?;
+            let kept = (std::mem::take(&mut plan.kept), &shown.held[..]);
+            self.expect_recordable(&request.reference, &record, kept).await?;
             shown.notes.extend(searched.notes);
             if plan.found.values == 0 {
                 shown.notes.extend(
@@ -145,66 +156,80 @@ impl Erasing {
         })
     }
 
-    /// What the places of a request have now. Its searches begin at the leaf `since`.
+    /// What the places of a request and the order's record have now, and which of those values holds keep. The searches
+    /// begin at the leaf `since`.
     pub(super) async fn remaining_values(
         &self,
         request: &ForgetRequest,
         since: u64,
         caller: &OrderCaller,
-    ) -> Result<RemainingValues, OrderError> {
-        let selection = self.allowed_selection(request, caller).await?;
-        let size = self.base.applied_size();
+    ) -> Result<(RemainingValues, ValueSet), OrderError> {
+        let (selection, record) = self.allowed_selection(request, caller).await?;
+        let (size, now_ms) = (self.base.applied_size(), self.base.ledger_time_ms());
         let searched = self
             .search(&request.reference, &selection, (SearchPurpose::Count { since }, size), caller)
             .await?;
-        let (plan, _) = self.plan_around_holds(None, selection, searched.found, size).await?;
         let mut remains = RemainingValues::default();
+        let mut values = ValueSet::new(&selection.ranges, size, searched.found);
+        let recorded;
+        (recorded, remains.other_places) = self.erasable_values(&record, caller);
+        let counted = self.read_store(move |store| {
+            values.add(recorded);
+            let around = store.with_erasures(|all| lasting_holds(all, now_ms))?;
+            let plan = plan_values(store, &around, values)?;
+            Ok((count_held(store, &around, plan.kept.clone())?.held, plan))
+        });
+        let plan;
+        (remains.held_values, plan) = counted.await?;
         remains.held = self.held_parts(&plan).await?;
         remains.undecided = searched.undecided.len() as u64;
         remains.left = plan.found.values;
-        Ok(remains)
+        Ok((remains, plan.kept))
     }
 
-    /// Without the permission to erase, a principal may not learn how many values there are.
+    /// The places of a request, and the order's record. Without the permission to erase, a principal may not learn how
+    /// many values there are.
     pub(super) async fn allowed_selection(
         &self,
         request: &ForgetRequest,
         caller: &OrderCaller,
-    ) -> Result<Selection, OrderError> {
-        let selection = Selection::of(request)?;
-        self.begin(&request.reference).await?;
-        for keys in selection.places() {
-            self.expect_allowed(&whole_entry(&request.reference, keys), &caller.writer)?;
+    ) -> Result<(Selection, StoredRecord), OrderError> {
+        let (selection, reference) = (Selection::of(request)?, &request.reference);
+        self.begin(reference).await?;
+        let places = selection.places();
+        for keys in &places {
+            self.expect_allowed(&whole_entry(reference, keys.clone()), &caller.writer)?;
         }
-        Ok(selection)
+        let record = self.stored_record(reference).await?;
+        if places.is_empty() && !record.is_sufficient() {
+            let rule = format!(
+                "nothing was erased: the request has no key, prefix or search, and order {reference} has no record of held values"
+            );
+            let hint = "specify where the data is, with --key, --prefix, or --in and --filter";
+            return Err(invalid(rule, Some(hint)));
+        }
+        if places.is_empty() && self.erasable_values(&record, caller).1 {
+            return Err(partial_for_caller(reference, "held values"));
+        }
+        Ok((selection, record))
     }
 
-    /// With a reference, the plan leaves out what that order has requested. Without one, it counts what remains, and a
-    /// pause of retention is not a reason for a value to remain.
+    /// The plan leaves out what the order has requested.
     async fn plan_around_holds(
         &self,
-        reference: Option<String>,
-        selection: Selection,
-        found: Found,
-        size: TreeSize,
-    ) -> Result<(Plan, Option<u64>), OrderError> {
-        let holds = self.base.with_erasures(|all| holds_since(all, &Keys::default(), None))?;
+        reference: String,
+        values: ValueSet,
+    ) -> Result<Plan, OrderError> {
         let around = HoldsAround {
-            holds: if reference.is_some() { holds } else { without_pauses(&holds) },
+            holds: self.base.with_erasures(|all| holds_since(all, &Keys::default(), None))?,
             now_ms: self.base.ledger_time_ms(),
             borders: self.permission_borders().await?,
         };
-        self.read_store(move |store| {
-            let view = match reference {
-                Some(reference) => view_of(store, &reference)?,
-                None => WithRequests(store.clone(), RequestedPuts::default()),
-            };
-            plan_order(&view, &around, &selection.ranges, found, size)
-        })
-        .await
+        self.read_store(move |store| plan_order(&view_of(store, &reference)?, &around, values))
+            .await
     }
 
-    async fn held_parts(&self, plan: &Plan) -> Result<Vec<HeldPart>, ReadError> {
+    pub(super) async fn held_parts(&self, plan: &Plan) -> Result<Vec<HeldPart>, ReadError> {
         let mut parts = Vec::new();
         for (index, kept) in &plan.held {
             let mut part = HeldPart::default();

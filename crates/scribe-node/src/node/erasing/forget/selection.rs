@@ -64,14 +64,13 @@ impl Selection {
         let ForgetRequest { reference, keys, keys_base64, prefixes, searches, .. } = request;
         expect_reference(reference)?;
         let places = keys.len() + keys_base64.len() + prefixes.len() + searches.len();
-        if !(1..=FORGET_PLACES_MAX).contains(&places) {
-            let found = if places == 0 { "none" } else { "more" };
+        if places > FORGET_PLACES_MAX {
             let rule = format!(
-                "a request has 1 to {FORGET_PLACES_MAX} keys, prefixes and searches, found {found}"
+                "a request is limited to {FORGET_PLACES_MAX} keys, prefixes and searches, found more"
             );
             return Err(invalid(
                 rule,
-                (places > 0).then_some("a second request under the same reference can name more"),
+                Some("a second request under the same reference can name more"),
             ));
         }
         let mut ranges = Vec::new();

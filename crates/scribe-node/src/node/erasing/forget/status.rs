@@ -5,15 +5,17 @@ use std::io;
 use futures::future::BoxFuture;
 use scribe_client::order_file::add_place;
 use scribe_client::wire::{OrderStatus, WaitingRequests};
-use scribe_proof::erasure::{Action, Ground};
+use scribe_proof::erasure::{Action, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 
 use super::caller::{OrderCaller, Visibility};
+use super::held::{RecordState, StoredRecord, count_held, has_lapsed, lasting_holds, sees_pending};
 use super::selection::expect_reference;
 use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::ledger::erasures::{Erasures, Logged, State};
 use crate::node::ReadError;
 use crate::node::erasing::Erasing;
+use crate::node::erasing::held_record::record_key;
 use crate::node::erasing::order::{OrderError, invalid};
 use crate::node::erasing::view::{LedgerView, RequestedPuts, WithRequests};
 use crate::store::{Put, Store};
@@ -109,7 +111,7 @@ pub(super) fn count_values(
 pub(super) fn status_of(
     store: &Store,
     reference: &str,
-    size: TreeSize,
+    (size, now_ms): (TreeSize, u64),
     visibility: &dyn Visibility,
 ) -> io::Result<OrderStatus> {
     let mut status = OrderStatus::default();
@@ -154,11 +156,51 @@ pub(super) fn status_of(
     }
     status.cancelled_values =
         unerased.saturating_sub(status.waiting.iter().map(|it| it.values).sum());
+    let StoredRecord { state: record, version, .. } =
+        StoredRecord::read(store, &record_key(reference))?;
+    let sees =
+        |keys| store.with_erasures(|all| sees_pending(all, visibility, keys)).unwrap_or(false);
+    let around = store.with_erasures(|all| lasting_holds(all, now_ms))?;
+    let mut is_open = false;
+    let is_recorded = match record {
+        RecordState::Absent => false,
+        RecordState::Unreadable => {
+            is_open = status.began_ms.is_some() || sees(Keys::one(&record_key(reference)));
+            is_open
+        }
+        RecordState::Current(mut record) => {
+            status.partial |= record.values.restrict(sees);
+            let is_visible = !record.values.is_empty();
+            let counts = count_held(&view_of(store, reference)?, &around, record.values)?;
+            (status.held_values, status.released_values) = (counts.held, counts.released);
+            is_open = counts.released > 0
+                && store.with_erasures(|all| has_lapsed(all, &record.holds, now_ms))?;
+            is_visible
+        }
+        RecordState::Discarded(mut record) => {
+            record.values.restrict(sees);
+            let is_visible = !record.values.is_empty() || sees(Keys::one(&record_key(reference)));
+            let view = WithRequests(store.clone(), waiting_or_ended);
+            let counts = count_held(&view, &around, record.values)?;
+            if counts.held + counts.released > 0 {
+                status.cancelled_values += counts.held + counts.released;
+                newest_end = newest_end.max(version.map(|(index, _)| index));
+            }
+            is_visible
+        }
+    };
+    // An order whose values were all held has only its record.
+    if is_recorded {
+        status.began_ms = status.began_ms.or(version.map(|(_, time_ms)| time_ms));
+    }
+    let is_only_recorded =
+        status.newest.is_none() && status.held_values + status.released_values > 0;
     let states = [
         (!status.waiting.is_empty() && guard.is_some(), "requested"),
         (!status.waiting.is_empty(), "unfinished"),
+        (is_open, "open"),
         (status.cancelled_values > 0 && newest_end > newest_plan, "cancelled"),
-        (is_done, "done"),
+        (is_done || is_only_recorded, "done"),
         (status.newest.is_some(), "in_force"),
     ];
     status.state =
@@ -188,7 +230,8 @@ impl Erasing {
         Box::pin(async move {
             let size = self.begin(reference).await?;
             let (reference, visibility) = (reference.to_owned(), caller.visibility.clone());
-            self.read_store(move |store| status_of(store, &reference, size, &*visibility)).await
+            let moment = (size, self.base.ledger_time_ms());
+            self.read_store(move |store| status_of(store, &reference, moment, &*visibility)).await
         })
     }
 

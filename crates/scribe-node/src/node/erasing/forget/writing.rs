@@ -11,9 +11,9 @@ use scribe_proof::erasure::{Erasure, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 
 use super::caller::OrderCaller;
+use super::held::partial_for_caller;
 use super::selection::whole_entry;
 use super::status::{OrderEntry, count_values, order_entries, view_of};
-use crate::access::rules::NotAllowed;
 use crate::ledger::erasures::State;
 use crate::node::erasing::Erasing;
 use crate::node::erasing::matching::Found;
@@ -87,7 +87,7 @@ impl OrderRun {
         match (action, below.filter(|_| parts.is_empty())) {
             ("erase", _) if below.is_none() => self.erase(parts, size).await?,
             ("confirm", Some(below)) => self.confirm(below).await?,
-            ("cancel", Some(below)) => self.close_requests(below, Order::End).await?,
+            ("cancel", Some(below)) => self.cancel(below).await?,
             _ => {
                 return Err(invalid(
                     "an order has the action erase with `parts`, or confirm or cancel with `below`",
@@ -204,6 +204,16 @@ impl OrderRun {
         self.close_requests(below, |request| Order::Confirm { request, tombstones: true }).await
     }
 
+    /// Cancels the requests that wait, and gives up the values that holds have kept.
+    async fn cancel(&mut self, below: TreeSize) -> Result<(), OrderError> {
+        let record = self.erasing.record_to_discard(&self.reference, below, &self.caller).await?;
+        self.close_requests(below, Order::End).await?;
+        match record.filter(|_| !self.dry_run) {
+            Some(record) => self.erasing.discard_record(&self.reference, record).await,
+            None => Ok(()),
+        }
+    }
+
     /// Gives one order for each transaction of requests that waits.
     async fn close_requests(
         &mut self,
@@ -212,15 +222,7 @@ impl OrderRun {
     ) -> Result<(), OrderError> {
         let (waiting, is_partial) = self.waiting_transactions(below).await?;
         if is_partial {
-            let rule = format!(
-                "order {} is partial for you: it has requests for keys outside your permissions",
-                self.reference
-            );
-            let hint =
-                Some("ask an operator, or a principal who may erase all its keys".to_owned());
-            return Err(
-                AppendError::from(NotAllowed { hint, ..NotAllowed::forbidden(rule) }).into()
-            );
+            return Err(partial_for_caller(&self.reference, "requests for keys"));
         }
         for first in &waiting {
             self.send(order(*first), true).await?;

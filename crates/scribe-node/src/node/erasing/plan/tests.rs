@@ -85,7 +85,12 @@ impl Table {
         }
         let ranges = Vec::from_iter(names.iter().map(|name| Keys::of_name(name)));
         let size = TreeSize::new(self.keys.len() as u64 + 1);
-        plan_order(&WithRequests(self.clone(), requested), &around, &ranges, found, size).unwrap().0
+        plan_order(
+            &WithRequests(self.clone(), requested),
+            &around,
+            ValueSet::new(&ranges, size, found),
+        )
+        .unwrap()
     }
 
     fn erased(&self) -> Vec<u64> {

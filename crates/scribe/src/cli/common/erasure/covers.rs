@@ -63,7 +63,14 @@ pub(crate) async fn warn_of_later(client: &Client, view: &ErasureView) {
     }
     // Only the messages depend on these requests.
     let parts = transaction_of(client, view).await.unwrap_or_else(|_| vec![view.clone()]);
-    let is_of_versions = parts.iter().all(|part| part.only_index.is_some());
+    // A range that is followed by a later version of its key stands for a run of single versions.
+    let newest_single: BTreeMap<_, _> =
+        parts.iter().filter_map(|part| Some((part.keys().ok()?, part.only_index?))).collect();
+    let is_run = |part: &ErasureView| {
+        let single = part.keys().ok().and_then(|keys| newest_single.get(&keys));
+        single.is_some_and(|index| part.below.is_some_and(|below| below <= *index))
+    };
+    let is_of_versions = parts.iter().all(|part| part.only_index.is_some() || is_run(part));
     let mut ranges = BTreeMap::new();
     for part in parts.iter().filter(|part| is_of_versions || part.only_index.is_none()) {
         let below = if is_of_versions { part.basis.or(Some(part.index)) } else { part.below };
@@ -71,7 +78,7 @@ pub(crate) async fn warn_of_later(client: &Client, view: &ErasureView) {
     }
     for (keys, below) in &ranges {
         let values = async |below, except_held| {
-            let mut request = ErasureRequest::erase(keys).with_prefix_as_range();
+            let mut request = ErasureRequest::erase(keys).with_range();
             (request.below, request.except_held) = (below, except_held);
             count(client, &request).await.map(|found| found.values)
         };
@@ -126,20 +133,22 @@ pub(crate) async fn tell_held(client: &Client, outcome: &ErasureOutcome) {
     }
 }
 
-/// Warns of a name that covers nothing, or leaves out the keys under it. `probe` makes a request that counts a range.
-pub(crate) async fn check_name(
-    client: &Client,
-    keys: &Keys,
-    is_empty: bool,
-    probe: fn(&Keys) -> ErasureRequest,
-) {
-    if is_empty {
-        say(format_args!("warning: there is no value in {keys}; is the name right?"));
-    }
+/// Holds and rules are often set before the first value, so such a name is not rejected.
+pub(crate) fn warn_of_empty(keys: &Keys) {
+    say(format_args!("warning: there is no value in {keys}; is the name right?"));
+}
+
+/// Counts all values of these keys. It needs an operator.
+pub(crate) async fn count_all(client: &Client, keys: &Keys) -> Result<u64, Failure> {
+    Ok(count(client, &ErasureRequest::hold(keys, None).with_range()).await?.values)
+}
+
+/// Warns of the erasure of one key that leaves out the keys under it.
+pub(crate) async fn warn_of_keys_under(client: &Client, keys: &Keys) {
     let Some(below) = keys.as_one().map(|key| [key, b"/"].concat()) else { return };
     // Only the message depends on this request.
-    let left_out =
-        count(client, &probe(&Keys::prefix(&below))).await.map_or(0, |found| found.values);
+    let probe = ErasureRequest::erase(&Keys::prefix(&below));
+    let left_out = count(client, &probe).await.map_or(0, |found| found.values);
     if left_out > 0 {
         let (values, prefix) = (counted(left_out, "value"), shell_word(show_key(&below)));
         say(format_args!(

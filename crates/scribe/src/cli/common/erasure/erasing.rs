@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::covers::count;
 use super::erasures::{expect_in_force, in_words};
+use super::orders::tell_opened;
 use crate::cli::args::parse_duration;
 use crate::cli::common::draft::Draft;
 use crate::cli::common::files::read_text;
@@ -119,6 +120,7 @@ impl FollowArgs {
             view.map_err(|error| Failure::from(error).after(format!("entry {last} is in force")))?;
         if view.action != "erase" {
             tell(format!("entry {last} is in force: {}", in_words(&view)))?;
+            tell_opened(outcome, true);
             return if view.action == "retain" {
                 self.follow_rule(client, &view).await
             } else {
@@ -159,8 +161,7 @@ impl FollowArgs {
             return Ok(());
         };
         let (began, keys) = (Instant::now(), rule.keys().ok().flatten().unwrap_or_default());
-        let due =
-            ErasureRequest::retain(&keys, rule.age_ms.unwrap_or_default()).with_prefix_as_range();
+        let due = ErasureRequest::retain(&keys, rule.age_ms.unwrap_or_default()).with_range();
         loop {
             let values = count(client, &due).await?.values;
             let (mut erasures, problem) = entries(client, Some("erase")).await?;

@@ -6,13 +6,14 @@ use parking_lot::Mutex;
 use scribe_client::Error;
 use scribe_client::erasure_list::are_together;
 use scribe_client::order_file::day_of;
-use scribe_client::wire::{ErasureView, OrderStatus, QueryProgress};
+use scribe_client::wire::{ErasureOutcome, ErasureView, OrderStatus, QueryProgress};
 use scribe_proof::readable;
 
 use super::erasures::{author, in_words};
 use crate::cli::common::searching::filter::ScanBar;
 use crate::cli::common::searching::search::counted;
-use crate::cli::output::{Failure, show_time};
+use crate::cli::output::{Failure, say, show_time};
+use crate::limits::PAGE_LIMIT_MAX;
 use crate::node::erasing::forget::selection::names_order;
 
 pub(crate) fn progress_bar() -> impl Fn(QueryProgress) + Sync {
@@ -36,13 +37,49 @@ pub(crate) fn call_failed(error: Error) -> Failure {
     }
 }
 
+/// `except 3 held values`, after a comma. Nothing if no value is held.
+pub(crate) fn show_exception(held_values: u64) -> String {
+    match held_values {
+        0 => String::new(),
+        _ => format!(", except {}", counted(held_values, "held value")),
+    }
+}
+
+/// An order that is open, and the command that finishes it.
+pub(crate) fn show_open(reference: &str) -> String {
+    let reference = readable::line(reference);
+    format!(
+        "order {reference}; to erase the values that a hold kept, run `scribe forget {reference}`"
+    )
+}
+
+/// Names the orders that the end of a hold leaves open, or will once it is in force.
+pub(crate) fn tell_opened(outcome: &ErasureOutcome, is_in_force: bool) {
+    let lead = if is_in_force { "open" } else { "open once the hold has ended" };
+    outcome.open_orders.iter().for_each(|order| say(format_args!("{lead}: {}", show_open(order))));
+    if outcome.open_orders.len() == PAGE_LIMIT_MAX {
+        say("note: there may be more; after these are done, `scribe erasure status` lists them");
+    }
+}
+
 pub(crate) fn show_order(status: &OrderStatus) -> String {
+    let OrderStatus { reference, held_values, released_values, .. } = status;
+    let released = counted(*released_values, "value");
     let state = match status.state.as_str() {
         "requested" => "waits for its confirmation",
         "unfinished" => "is not finished: repeat its `scribe forget`",
+        "open" if *released_values == 0 => {
+            "is open: its record of held values was erased, so rerun `scribe forget` with all its keys and filters"
+        }
+        "open" => {
+            &format!("is open: holds no longer keep {released}, so run `scribe forget {reference}`")
+        }
         "cancelled" if status.newest.is_some() => "is cancelled in part",
         "cancelled" => "is cancelled",
         "in_force" => "is in force, but its bytes are not gone yet",
+        "done" if held_values + released_values > 0 => {
+            &format!("is done{}", show_exception(held_values + released_values))
+        }
         "done" => "is done, as far as it was planned",
         _ => "has erased nothing",
     };
@@ -65,6 +102,13 @@ pub(crate) fn show_order(status: &OrderStatus) -> String {
     let has_several = status.waiting.iter().any(|it| it.places.len() > 1);
     lines.extend((status.state == "requested" && has_several).then(|| {
         format!("these are the requests of all runs; if one was a mistake, run `scribe erasure cancel {}`", status.reference)
+    }));
+    lines.extend(
+        (status.state != "done" && *held_values > 0)
+            .then(|| format!("held: {}", counted(*held_values, "value"))),
+    );
+    lines.extend((status.state == "done" && *released_values > 0).then(|| {
+        format!("no longer held: {released} of those. The order opens when a hold has no values left to keep; to erase them sooner, run `scribe forget {reference}`")
     }));
     lines.extend((status.cancelled_values > 0).then(|| {
         format!("cancelled, and still there: {}", counted(status.cancelled_values, "value"))

@@ -8,6 +8,7 @@ use super::covers::{count, tell, tell_entry};
 use super::erasures::{
     NodeArgs, ReferenceArgs, expect_in_force, in_words, print, send, show_state,
 };
+use super::orders::tell_opened;
 use crate::cli::common::searching::search::counted;
 use crate::cli::output::{Failure, say};
 
@@ -16,6 +17,19 @@ pub(crate) struct DryRunArgs {
     /// Show what the command would affect, without changing anything
     #[arg(long)]
     pub(crate) dry_run: bool,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct ExactArgs {
+    /// Accept KEY although there are values under KEY/, or the prefix KEY/ although KEY has values
+    #[arg(long)]
+    exact: bool,
+}
+
+impl ExactArgs {
+    pub(crate) fn apply_to(&self, request: ErasureRequest) -> ErasureRequest {
+        if self.exact { request.exact() } else { request }
+    }
 }
 
 // The flags of each command that sets or ends a rule.
@@ -85,6 +99,7 @@ pub(crate) async fn dry_run(
     if !lead.is_empty() {
         tell(lead, &outcome);
     }
+    tell_opened(&outcome, false);
     if outcome.would_delete > 0 {
         say(format_args!("it would delete {}", counted(outcome.would_delete, "key")));
     }
@@ -118,5 +133,7 @@ pub(crate) async fn end_rule(
     if is_open(&found) {
         tell_entry(&client, &lead, &found).await;
     }
-    expect_in_force(&write_rule(&client, node, &request).await?, "")
+    let outcome = write_rule(&client, node, &request).await?;
+    tell_opened(&outcome, !outcome.requested);
+    expect_in_force(&outcome, "")
 }
