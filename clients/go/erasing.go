@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -24,6 +25,8 @@ type Order struct {
 	Key     string `json:"-"`
 	Prefix  string `json:"-"`
 	AllKeys bool   `json:"-"`
+	// Exact accepts a hold or a retention rule on KEY although KEY/ has values, and the reverse.
+	Exact bool `json:"-"`
 	// OnlyIndexes erases only the versions in Indexes, 1 to 1,024. Without it, a list that is empty by mistake would erase all.
 	OnlyIndexes bool     `json:"-"`
 	Indexes     []uint64 `json:"indexes,omitempty"`
@@ -59,6 +62,10 @@ type Ordered struct {
 	WouldDelete uint64 `json:"would_delete,omitempty"`
 	// FirstKeys are the first few of the keys.
 	FirstKeys []string `json:"first_keys,omitempty"`
+	// Archived is set after a hold is set or ended, if the ledger has an archive. If false, a loss of all nodes would undo the change.
+	Archived *bool `json:"archived,omitempty"`
+	// OpenOrders are the references of the orders that the end of a hold leaves open. Forget finishes each.
+	OpenOrders []string `json:"open_orders,omitempty"`
 }
 
 // Erase erases values for good. Names, times and authors stay. It returns when the erasure is in force, and its entries
@@ -147,10 +154,15 @@ func (o *Order) call(action Action) (*call, error) {
 		keyMembers
 		Action       Action  `json:"action"`
 		PrefixBase64 *[]byte `json:"prefix_base64,omitempty"`
+		StartBase64  []byte  `json:"start_base64,omitempty"`
+		EndBase64    []byte  `json:"end_base64,omitempty"`
 		Tombstones   *bool   `json:"tombstones,omitempty"`
 		AgeMs        *int64  `json:"age_ms,omitempty"`
 	}{Order: o, keyMembers: toMembers(o.Key), Action: action}
-	if prefix := append([]byte{}, o.Prefix...); hasKeys && o.Key == "" {
+	if start, end := o.bounds(); o.Exact && (o.Key != "" || strings.HasSuffix(o.Prefix, "/")) {
+		// The node checks a name, but not a range.
+		body.keyMembers, body.StartBase64, body.EndBase64 = keyMembers{}, []byte(start), []byte(end)
+	} else if prefix := append([]byte{}, o.Prefix...); hasKeys && o.Key == "" {
 		body.PrefixBase64 = &prefix
 	}
 	if o.NoTombstones {
@@ -162,11 +174,16 @@ func (o *Order) call(action Action) (*call, error) {
 	return jsonCall("/v1/erasures", body)
 }
 
-func (o *Order) isOrdered(action Action, found *Erasure, written bool) bool {
-	start, end := o.Prefix, endOf(o.Prefix)
+// bounds returns the first key of the order, and the first key after it.
+func (o *Order) bounds() (start, end string) {
 	if o.Key != "" {
-		start, end = o.Key, o.Key+"\x00"
+		return o.Key, o.Key + "\x00"
 	}
+	return o.Prefix, endOf(o.Prefix)
+}
+
+func (o *Order) isOrdered(action Action, found *Erasure, written bool) bool {
+	start, end := o.bounds()
 	overlaps := (end == "" || found.Start < end) && (found.End == "" || start < found.End)
 	fits := found.Start == start && found.End == end && found.OnlyIndex == 0
 	switch {

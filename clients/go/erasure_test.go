@@ -148,6 +148,32 @@ func TestErasure(t *testing.T) {
 	})
 }
 
+func TestHoldOnANearNameAndTheOrderThatItsEndOpens(t *testing.T) { // [ERASE-8] [FORGET-5]
+	ledger, ctx := connect(t, startNode(t)), context.Background()
+	must(ledger.Put(ctx, "near/okta", []byte("event")))(t)
+	if _, err := ledger.OrderErasure(ctx, ActionHold, Order{Prefix: "near/okta/"}); !hasCode(err, "invalid_argument") {
+		t.Errorf("found %v", err)
+	}
+	must(ledger.OrderErasure(ctx, ActionHold, Order{Prefix: "near/okta/", Exact: true}))(t)
+	unfinished := Order{Prefix: "near/ok", Age: time.Millisecond, Exact: true}
+	if _, err := ledger.OrderErasure(ctx, ActionRetain, unfinished); !hasCode(err, "invalid_argument") {
+		t.Errorf("found %v", err)
+	}
+	held := must(ledger.OrderErasure(ctx, ActionHold, Order{Key: "near/okta", Exact: true}))(t)
+	must(ledger.Forget(ctx, "H-1", Places{Keys: []string{"near/okta"}}))(t)
+	if status := must(ledger.OrderStatus(ctx, "H-1"))(t); status.HeldValues != 1 || held.Archived != nil {
+		t.Errorf("found %+v, %+v", status, held)
+	}
+	ended := must(ledger.OrderErasure(ctx, ActionEnd, Order{Basis: held.Erasures[0].Index}))(t)
+	status := must(ledger.OrderStatus(ctx, "H-1"))(t)
+	if !slices.Equal(ended.OpenOrders, []string{"H-1"}) || status.State != "open" || status.ReleasedValues != 1 {
+		t.Errorf("found %+v, %+v", ended, status)
+	}
+	if forgotten := must(ledger.Forget(ctx, "H-1", Places{}))(t); forgotten.Values != 1 {
+		t.Errorf("found %+v", forgotten)
+	}
+}
+
 func TestLossIsCalledLoss(t *testing.T) { // [ERASE-7]
 	ledger, ctx := connect(t, startNode(t)), context.Background()
 	for ground, words := range map[string]string{"lost": "is lost", "request": "was erased"} {

@@ -68,7 +68,7 @@ type WaitingRequests struct {
 type OrderStatus struct {
 	Reference string
 	TreeSize  uint64 `json:"tree_size"`
-	// State is requested, unfinished, cancelled, in_force, done or none.
+	// State is requested, unfinished, open, cancelled, in_force, done or none.
 	State           string
 	Values, Newest  uint64
 	BeganMs         uint64 `json:"began_ms"`
@@ -76,6 +76,10 @@ type OrderStatus struct {
 	Waiting         []WaitingRequests
 	CancelledValues uint64 `json:"cancelled_values"`
 	Partial         bool
+	// HeldValues counts the values that holds keep from the order.
+	HeldValues uint64 `json:"held_values"`
+	// ReleasedValues counts those that holds no longer keep. Forget erases them, and needs only the reference.
+	ReleasedValues uint64 `json:"released_values"`
 }
 
 // A ForgetPlan says what would go, and what would stay, by the node's word. docs/api.md describes the fields.

@@ -498,6 +498,8 @@ export interface EraseOptions extends OrderOptions {
 /** docs/api.md says which action takes which. */
 export interface RuleOptions extends OrderOptions {
   ageMs?: number;
+  /** Accepts a hold or a retention rule on `KEY` although `KEY/` has values, and the reverse. */
+  exact?: boolean;
   secondAuthor?: boolean;
   principal?: number;
   basis?: number;
@@ -519,6 +521,10 @@ export interface Ordered {
   wouldDelete?: number;
   /** The first few of the keys. */
   firstKeys?: string[];
+  /** After a hold is set or ended, if the ledger has an archive. If false, a loss of all nodes would undo the change. */
+  archived?: boolean;
+  /** The references of the orders that the end of a hold leaves open. `forget` finishes each. */
+  openOrders?: string[];
 }
 /** Where a person's data is. Leave out what you do not need: `undefined` is refused. */
 export interface Places {
@@ -549,13 +555,17 @@ export interface HeldPart {
 export interface OrderStatus {
   reference: string;
   treeSize: number;
-  state: 'requested' | 'unfinished' | 'cancelled' | 'in_force' | 'done' | 'none';
+  state: 'requested' | 'unfinished' | 'open' | 'cancelled' | 'in_force' | 'done' | 'none';
   values: number;
   newest?: number;
   beganMs?: number;
   places: string[];
   waiting: { author: string; first: number; values: number; places: string[]; readyMs: number }[];
   cancelledValues: number;
+  /** The values that holds keep from the order. */
+  heldValues: number;
+  /** The values that holds no longer keep. `forget` erases them, and needs only the reference. */
+  releasedValues: number;
   partial: boolean;
 }
 /** What would go, and what would stay, by the node's word. docs/api.md describes the fields. `forget` refuses a copy of it. */

@@ -14,11 +14,12 @@ import { concat, restore, verifyReceipt } from './verify.js';
  */
 
 const SHARED = ['key', 'prefix', 'reference', 'dryRun', 'tombstones', 'idempotencyKey', 'signal'];
-const OF_ERASE = [...SHARED, 'index', 'indexes', 'ground', 'below'], OF_RULES = [...SHARED, 'ageMs', 'secondAuthor', 'principal', 'basis'];
+const OF_ERASE = [...SHARED, 'index', 'indexes', 'ground', 'below'], OF_RULES = [...SHARED, 'ageMs', 'exact', 'secondAuthor', 'principal', 'basis'];
 const ACTIONS = ['', 'erase', 'hold', 'retain', 'guard', 'end', 'done', 'allow'];
 const IN_ARCHIVE = ['none', 'replaced', 'may_keep_versions'];
 const INDEXES_MAX = 1024;
 const POLL_MS = 250;
+const SLASH = 0x2f;
 
 /**
  * The name of an entry's action. Undefined if it has a field that this action does not allow.
@@ -105,9 +106,12 @@ function toOrder(action, options) {
   }
   const start = key === undefined ? toBytes(prefix === undefined ? '' : prefix, 'a prefix') : toKey(key);
   if (!start.length && ['erase', 'retain'].includes(action)) throw new InvalidArgument('an empty prefix would erase the whole ledger');
-  const keys = key === undefined ? prefix !== undefined && toMember('prefix', start) : toMember('key', start);
+  const end = key === undefined ? endOf(Uint8Array.from(start)) : concat(start, [0]);
+  const name = key === undefined ? prefix !== undefined && toMember('prefix', start) : toMember('key', start);
+  // The node checks a name, but not a range.
+  const keys = options.exact && (key !== undefined || start.at(-1) === SLASH) ? { ...toMember('start', start), ...toMember('end', end) } : name;
   const body = { action, ...keys, indexes, reference, ground, below, tombstones, principal, basis, dry_run: dryRun, age_ms: ageMs, second_author: secondAuthor };
-  return { body, start, end: key === undefined ? endOf(Uint8Array.from(start)) : concat(start, [0]) };
+  return { body, start, end };
 }
 
 /**
@@ -162,7 +166,8 @@ async function sendOrder(requests, asked, progress, meet, prove) {
     const isNamed = erasures.some(({ ends }) => action !== 'end' || ends === basis);
     if (other || (written && !isNamed)) throw new VerificationFailed('sent', 'the entries that the node names are not what was ordered', other?.receipt);
     const wouldDelete = exact(told.would_delete ?? 0), firstKeys = told.first_keys ? listOf(told, 'first_keys').map(String) : [];
-    return { values, keys, current, deleted, below, requested, written, erasures, wouldDelete, firstKeys };
+    const openOrders = told.open_orders ? listOf(told, 'open_orders').map(String) : [], archived = 'archived' in told && { archived: told.archived === true };
+    return { values, keys, current, deleted, below, requested, written, erasures, wouldDelete, firstKeys, openOrders, ...archived };
   } catch (error) {
     if (error instanceof VerificationFailed || !idempotencyKey) throw error;
     throw new OutcomeUnknown(`the order may be in force, but could not be verified: ${/** @type {Error} */ (error).message}`, { idempotencyKey, cause: error });

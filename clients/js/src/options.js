@@ -6,7 +6,7 @@ import { InvalidArgument, show, showTyped } from './errors.js';
  * @type {[string[], string, (value: any) => boolean][]}
  */
 const TYPES = [
-  [['ifAbsent', 'delete', 'sendAhead', 'dryRun', 'tombstones', 'secondAuthor'], 'true or false', (value) => [true, false, 0, 1].includes(value)],
+  [['ifAbsent', 'delete', 'sendAhead', 'dryRun', 'tombstones', 'secondAuthor', 'exact'], 'true or false', (value) => [true, false, 0, 1].includes(value)],
   [['below', 'ageMs', 'principal', 'basis'], 'a whole number from 0 to 2^53 - 1', (value) => Number.isSafeInteger(value) && value >= 0],
   [['contentType', 'wait', 'reference', 'ground'], 'text without lone surrogates', (value) => typeof value === 'string' && value.isWellFormed()],
   [['idempotencyKey'], '1 to 255 visible ASCII characters',

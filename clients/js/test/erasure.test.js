@@ -85,6 +85,23 @@ describe('erasure with a real node', { skip: !SCRIBE && 'SCRIBE does not name th
     assert.deepEqual([again.written, again.erasures[0].index], [false, erasure.index]);
   });
 
+  test('[ERASE-8] [FORGET-5] a hold on a near name, and the order that its end opens', async () => {
+    await ledger.put('near/okta', 'event');
+    await assert.rejects(ledger.orderErasure('hold', { prefix: 'near/okta/' }), { name: 'Refused', hint: /hold add near\/okta/ });
+    assert.equal((await ledger.orderErasure('hold', { prefix: 'near/okta/', exact: true })).erasures[0].end, 'near/okta0');
+    await assert.rejects(ledger.orderErasure('retain', { prefix: 'near/ok', ageMs: 1, exact: true }), { name: 'Refused' });
+    const { erasures: [hold], archived } = await ledger.orderErasure('hold', { key: 'near/okta', exact: true });
+    await ledger.forget('H-1', { keys: ['near/okta'] });
+    assert.deepEqual([archived, (await ledger.orderStatus('H-1')).heldValues], [undefined, 1]);
+    assert.deepEqual((await ledger.orderErasure('end', { basis: hold.index })).openOrders, ['H-1']);
+    const { state, releasedValues } = await ledger.orderStatus('H-1');
+    assert.deepEqual([state, releasedValues], ['open', 1]);
+    assert.deepEqual([(await ledger.forget('H-1', {})).values, (await ledger.orderStatus('H-1')).state], [1, 'done']);
+    for (const { index } of await collect(ledger.unverified.erasures({ action: 'hold' }))) {
+      if (index !== hold.index) await ledger.orderErasure('end', { basis: index });
+    }
+  });
+
   test('[ERASE-4] [ERASE-5] versions, wrong options, a hold and the guard', async () => {
     const key = Uint8Array.of(107, 255), one = await ledger.put(key, 'a', { wait: 'appended' }), two = await ledger.put(key, 'b');
     for (const wrong of [{ index: undefined }, { indexes: [] }, { version: 1 }, { prefix: 'k' }, { reference: 'a b' }, { key: undefined, prefix: '' }]) {
@@ -96,7 +113,7 @@ describe('erasure with a real node', { skip: !SCRIBE && 'SCRIBE does not name th
     const { erasures: [hold] } = await ledger.orderErasure('hold', { prefix: '' });
     await assert.rejects(ledger.erase({ key }), { code: 'held' });
     await ledger.orderErasure('end', { basis: hold.index });
-    assert.deepEqual((await collect(ledger.unverified.erasures({ action: 'hold' }))).map(({ state }) => state), ['ended']);
+    assert.deepEqual((await collect(ledger.unverified.erasures({ action: 'hold' }))).map(({ state }) => state), ['ended', 'ended', 'ended']);
     assert.equal((await ledger.orderErasure('retain', { prefix: 'logs/', ageMs: 86_400_000 })).erasures[0].ageMs, 86_400_000);
     await ledger.orderErasure('guard', { ageMs: 1 });
     const { requested, erasures: [request] } = await ledger.erase({ key });

@@ -141,3 +141,19 @@ def test_loss_is_called_loss(node: Node) -> None:
             assert [error.lost, refused.lost, told.lost] == [ground == "lost"] * 3
             assert words in str(error) and words in str(refused)
         assert ledger.to_arrow(prefix="gone/", ground=True)["ground"].to_pylist() == ["lost", None, "request", None]
+
+
+def test_hold_on_a_near_name_and_the_order_that_its_end_opens(node: Node) -> None:
+    """[ERASE-8] [FORGET-5]"""
+    with scribe.connect(node.url, vkey=node.vkey) as ledger:
+        ledger.put("near/okta", "event")
+        assert "hold add near/okta" in raised(scribe.Refused, ledger.order_erasure, "hold", prefix="near/okta/").hint
+        assert ledger.order_erasure("hold", prefix="near/okta/", exact=True).erasures[0].end == b"near/okta0"
+        raised(scribe.Refused, ledger.order_erasure, "retain", prefix="near/ok", age_ms=1, exact=True)
+        held = ledger.order_erasure("hold", "near/okta", exact=True)
+        ledger.forget("H-1", keys=["near/okta"])
+        assert (held.archived, ledger.order_status("H-1").held_values) == (None, 1)
+        assert ledger.order_erasure("end", basis=held.erasures[0].index).open_orders == ("H-1",)
+        status = ledger.order_status("H-1")
+        assert (status.state, status.released_values) == ("open", 1)
+        assert (ledger.forget("H-1").values, ledger.order_status("H-1").state) == (1, "done")

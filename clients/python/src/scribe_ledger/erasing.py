@@ -54,6 +54,8 @@ class RuleOptions(OrderOptions, total=False):
     """What `order_erasure` takes besides action and key. docs/api.md says which action takes which."""
 
     age_ms: int
+    exact: bool
+    """Accepts a hold or a retention rule on `KEY` although `KEY/` has values, and the reverse."""
     second_author: bool
     principal: int
     basis: int
@@ -79,6 +81,10 @@ class Ordered:
     """In a dry run, where `deleted` is 0: how many keys the order would delete."""
     first_keys: tuple[str, ...] = ()
     """The first few of the keys."""
+    archived: bool | None = None
+    """After a hold is set or ended, if the ledger has an archive. If `False`, a loss of all nodes would undo the change."""
+    open_orders: tuple[str, ...] = ()
+    """The references of the orders that the end of a hold leaves open. `forget` finishes each."""
 
 
 def _indexes(index: object, indexes: object) -> list[int]:
@@ -92,7 +98,7 @@ def _indexes(index: object, indexes: object) -> list[int]:
 def _check_types(body: Json) -> None:
     """`None` is refused, too: the node would take it for an option that was left out, and might erase more."""
     for name, found in body.items():
-        if name in ("dry_run", "tombstones", "second_author") and type(found) is not bool:
+        if name in ("dry_run", "tombstones", "second_author", "exact") and type(found) is not bool:
             raise wrong(f"{name} is True or False", found, "leave out an option that you do not need")
         if name in ("below", "age_ms", "principal", "basis"):
             body[name] = to_whole(found, name)
@@ -124,6 +130,10 @@ def order(core: Core, action: str, key: Key | None, options: EraseOptions | Rule
             raise InvalidArgument("an empty prefix would erase the whole ledger")
         start = prefix_bytes(prefix) or b""
         end, body = prefix_end(start), body | to_json("prefix", start)
+    if body.pop("exact", False) and (key is not None or start.endswith(b"/")):
+        # The node checks a name, but not a range.
+        body = {name: value for name, value in body.items() if not name.startswith(("key", "prefix"))}
+        body |= to_json("start", start) | to_json("end", end)
     body["action"] = action
     headers = {"content-type": "application/json"} | ({} if body.get("dry_run") else {"idempotency-key": idempotency_key})
     call = get("/v1/erasures", method="POST", headers=headers, body=json.dumps(body).encode())
@@ -140,6 +150,8 @@ def _verify_order(core: Core, told: Json, body: Json, start: bytes, end: bytes, 
         counts = {name: member(told, name, int) for name in ("values", "keys", "current", "deleted", "below")}
         would_delete = member(told, "would_delete", int) if "would_delete" in told else 0
         first_keys = tuple(map(str, member(told, "first_keys", list))) if "first_keys" in told else ()
+        open_orders = tuple(map(str, member(told, "open_orders", list))) if "open_orders" in told else ()
+        archived = member(told, "archived", bool) if "archived" in told else None
         requested, written = member(told, "requested", bool), member(told, "written", bool)
         for index in member(told, "entries", list):
             erasures.append((yield from core.erasure(index)))
@@ -162,6 +174,8 @@ def _verify_order(core: Core, told: Json, body: Json, start: bytes, end: bytes, 
         erasures=tuple(erasures),
         would_delete=would_delete,
         first_keys=first_keys,
+        archived=archived,
+        open_orders=open_orders,
     )
 
 

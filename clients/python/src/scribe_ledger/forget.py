@@ -7,7 +7,7 @@ import re
 import warnings
 from base64 import b64encode
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field, is_dataclass
+from dataclasses import MISSING, dataclass, field, fields, is_dataclass
 from datetime import datetime
 from functools import partial
 from typing import Any, TypedDict, TypeVar, get_args, get_origin, get_type_hints
@@ -115,7 +115,8 @@ def _read(kind: Any, found: Any) -> Any:
     """Makes a value of this type from JSON."""
     origin = get_origin(kind) or kind
     if is_dataclass(origin) and isinstance(found, dict):
-        return kind(**{name: _read(hint, found.get(name)) for name, hint in get_type_hints(kind).items()})
+        hints, names = get_type_hints(kind), (it.name for it in fields(kind) if it.name in found or it.default is MISSING)
+        return kind(**{name: _read(hints[name], found.get(name)) for name in names})
     if origin is tuple and isinstance(found, list):
         return tuple(_read(get_args(kind)[0], each) for each in found)
     if type(found) in (get_args(kind) if kind == int | None else [origin]):

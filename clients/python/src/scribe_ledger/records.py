@@ -115,7 +115,7 @@ class OrderStatus:
     reference: str
     tree_size: int
     state: str
-    """`requested`, `unfinished`, `cancelled`, `in_force`, `done` or `none`."""
+    """`requested`, `unfinished`, `open`, `cancelled`, `in_force`, `done` or `none`."""
     values: int
     newest: int | None
     began_ms: int | None
@@ -123,3 +123,7 @@ class OrderStatus:
     waiting: tuple[WaitingRequests, ...]
     cancelled_values: int
     partial: bool
+    held_values: int = 0
+    """The values that holds keep from the order."""
+    released_values: int = 0
+    """The values that holds no longer keep. `forget` erases them, and needs only the reference."""
