@@ -22,11 +22,7 @@ groups:
           description: "The follower {{ $labels.name }} lags by {{ $value | humanizeDuration }}."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribepostgreslags
       - alert: ScribePostgresFinding
-        # A follower of 0.1.2 lacks the first metric, so each of its findings counts.
-        expr: >-
-          scribe_postgres_hidden_change > 0
-          or ((scribe_postgres_new_findings > 0 or delta(scribe_postgres_findings_total[1h]) > 0)
-            unless last_over_time(scribe_postgres_hidden_change[1h]))
+        expr: scribe_postgres_hidden_change > 0
         labels: { severity: critical }
         annotations:
           summary: Someone may have changed the database behind the ledger's back.

@@ -177,8 +177,7 @@ groups:
           description: "{{ $labels.instance }} cannot contribute signatures to receipts."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribecannotsign
       - alert: ScribeArchiveFailing
-        # The second metric is for nodes of an older release.
-        expr: scribe_can{what="archive"} == 0 or on (job, instance) scribe_archive_failing == 1
+        expr: scribe_can{what="archive"} == 0
         for: 30m
         labels: { severity: warning }
         annotations:
@@ -213,6 +212,14 @@ groups:
           summary: An erasure request needs attention.
           description: "A request in {{ $labels.job }} could have been confirmed {{ $value | humanizeDuration }} ago, or its order was interrupted."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribeerasurerequestwaits
+      - alert: ScribeErasureOrderOpen
+        expr: max by (job) (scribe_erasure_open_orders) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: An erasure order is open again.
+          description: "{{ $labels.job }} has {{ $value }} orders whose values a hold no longer keeps."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribeerasureorderopen
       - alert: ScribeRetentionStopped
         expr: max by (job) (scribe_retention_stopped) == 1
         for: 24h

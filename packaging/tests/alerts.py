@@ -245,6 +245,12 @@ with fault("a token ends tomorrow", "TokenExpires"):
 run(SCRIBE, "access", "revoke", "guest", "--key-dir=cluster/node-1/keys")
 run(*operator("put", "old/1", "value"))
 run(*operator("retention", "set", "old/", "--after=1d", "--yes"))
+with fault("a hold ends that kept a value from an order", "ErasureOrderOpen"):
+    run(*operator("put", "invoice", "value"))
+    hold = attempt(*operator("hold", "add", "invoice")).stdout.split()[0]
+    run(*operator("forget", "T-16", "--key", "invoice", "--yes"))
+    run(*operator("hold", "end", hold))
+run(*operator("erasure", "cancel", "T-16"))
 with fault("an erasure while a node is down", "ErasurePending"):
     run(*operator("put", "secret", "value"))
     kill(3)

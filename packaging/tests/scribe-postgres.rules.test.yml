@@ -20,16 +20,15 @@ tests:
       - { series: 'scribe_postgres_lag_seconds{job="f",name="shop"}', values: 0+60x20 }
     alert_rule_test: [{ alertname: ScribePostgresLags, eval_time: 15m }]
     promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribePostgresLags",alertstate="firing"})', eval_time: 16m, exp_samples: [{ value: 1, labels: '{}' }] }]
-  - name: ScribePostgresFinding, while it is new, and for an hour even if a comparison has shown it
+  - name: ScribePostgresFinding, only for a hidden change
     interval: 1m
     input_series:
-      - { series: 'scribe_postgres_findings_total{job="f",name="compared"}', values: 4x5 5x90 }
-      - { series: 'scribe_postgres_new_findings{job="f",name="compared"}', values: 0x96 }
-      - { series: 'scribe_postgres_new_findings{job="f",name="new"}', values: 0x5 1x90 }
+      - { series: 'scribe_postgres_new_findings{job="f",name="migrated"}', values: 0x5 1x5 }
+      - { series: 'scribe_postgres_hidden_change{job="f",name="migrated"}', values: 0x11 }
+      - { series: 'scribe_postgres_hidden_change{job="f",name="hidden"}', values: 0x5 1x5 }
     alert_rule_test: [{ alertname: ScribePostgresFinding, eval_time: 5m }]
     promql_expr_test:
-      - { expr: 'count(ALERTS{alertname="ScribePostgresFinding",alertstate="firing"})', eval_time: 50m, exp_samples: [{ value: 2, labels: '{}' }] }
-      - { expr: 'count by (name) (ALERTS{alertname="ScribePostgresFinding"})', eval_time: 80m, exp_samples: [{ value: 1, labels: '{name="new"}' }] }
+      - { expr: 'count by (name) (ALERTS{alertname="ScribePostgresFinding",alertstate="firing"})', eval_time: 8m, exp_samples: [{ value: 1, labels: '{name="hidden"}' }] }
   - name: ScribePostgresDiffers, at once
     interval: 1m
     input_series:

@@ -175,7 +175,6 @@ tests:
   - name: ScribeArchiveFailing, not for a short outage
     interval: 1m
     input_series:
-      - { series: 'scribe_archive_failing{job="scribe",instance="a"}', values: 1x40 }
       - { series: 'scribe_can{job="scribe",instance="a",what="archive"}', values: 0x40 }
     alert_rule_test: [{ alertname: ScribeArchiveFailing, eval_time: 29m }]
     promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeArchiveFailing",alertstate="firing"})', eval_time: 31m, exp_samples: [{ value: 1, labels: '{}' }] }]
@@ -212,6 +211,13 @@ tests:
       - { series: 'scribe_erasure_request_waiting_seconds{job="scribe",instance="a"}', values: 258900+60x15 }
     alert_rule_test: [{ alertname: ScribeErasureRequestWaits, eval_time: 10m }]
     promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeErasureRequestWaits",alertstate="firing"})', eval_time: 11m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: ScribeErasureOrderOpen, once for a cluster
+    interval: 1m
+    input_series:
+      - { series: 'scribe_erasure_open_orders{job="scribe",instance="a"}', values: 0x5 2x10 }
+      - { series: 'scribe_erasure_open_orders{job="scribe",instance="b"}', values: 0x6 2x9 }
+    alert_rule_test: [{ alertname: ScribeErasureOrderOpen, eval_time: 10m }]
+    promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeErasureOrderOpen",alertstate="firing"})', eval_time: 11m, exp_samples: [{ value: 1, labels: '{}' }] }]
   - name: ScribeRetentionStopped, after a day, also across a change of leader
     interval: 1m
     input_series:

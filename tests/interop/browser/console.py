@@ -494,7 +494,19 @@ def erased(page, port):
     page.open(f"#/key/visits?index={first}")
     page.verdict("good")
     page.check("erased-first-batch", allowed=["410 (Gone)", "404 (Not Found)"])
-    print("console: an erased version shows its erasure, verified; erasures and holds are listed")
+
+    def post(path, body):
+        return json.loads(ask(port, "POST", path, json.dumps(body), {"Content-Type": "application/json"})[1])
+
+    put(port, "invoices/7", "40 EUR")
+    [hold] = post("/v1/erasures", {"action": "hold", "key": "invoices/7"})["entries"]
+    post("/v1/erasures/files", {"request": {"reference": "T-18", "keys": ["invoices/7"]}})
+    post("/v1/erasures", {"action": "end", "basis": hold})
+    page.open("#/erasures")
+    page.shows("1 order is open")
+    page.shows("scribe forget T-18")
+    page.check("open-orders")
+    print("console: an erased version shows its erasure, verified; erasures, holds and open orders are listed")
 
 
 def weight(page, port):
