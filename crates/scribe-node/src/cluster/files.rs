@@ -420,7 +420,7 @@ pub(crate) fn set_member_files_aside(dir: &Path) -> Result<Option<PathBuf>, KeyE
 /// Makes the key directories of a new cluster: one ledger key, one CA, and a certificate for each voter.
 ///
 /// # Errors
-/// A directory that is a member's already, or the operating system refused.
+/// The origin is too long, a directory is a member's already, or the operating system refused.
 pub fn create_cluster(
     members: &BTreeMap<NodeId, PeerAddress>,
     origin: Option<&str>,
@@ -428,6 +428,7 @@ pub fn create_cluster(
     directory: impl Fn(NodeId) -> PathBuf,
 ) -> Result<[u8; 16], FilesError> {
     debug_assert!(members.len() <= limits::BOOTSTRAP_MEMBERS_MAX);
+    origin.map_or(Ok(()), keys::check_new_origin)?;
     let cluster_id: [u8; 16] = world.random();
     let ca = ClusterCa::create(cluster_id, world)?;
     let ledger_key = keys::new_ledger_key(origin)?.to_text();

@@ -83,6 +83,16 @@ pub enum KeyError {
         /// The rule.
         error: NoteError,
     },
+    /// The name asked for is too long for a new ledger or witness.
+    #[error("{what} is too long: it has {found} bytes, and is limited to {allowed}")]
+    NameTooLong {
+        /// Whose name it is.
+        what: &'static str,
+        /// Its length.
+        found: usize,
+        /// Longest allowed.
+        allowed: usize,
+    },
     /// The ledger key is gone, but something in the directory was made with it.
     #[error("`{}` is missing, but `{}` was made with it", missing.display(), found.display())]
     LedgerKeyMissing {
@@ -154,6 +164,11 @@ impl KeyError {
             ),
             Self::WrongName { .. } => Some(
                 "the origin is fixed when a ledger is made: leave `origin` unset, or use another --key-dir"
+                    .to_owned(),
+            ),
+            Self::NameTooLong { .. } => Some(
+                "choose a shorter name: witnesses and verifiers may reject a signer's name of more than 255 bytes, and a \
+                 node's name is ORIGIN/node/ID"
                     .to_owned(),
             ),
             Self::WouldFork { .. } => Some(

@@ -31,6 +31,7 @@ mod last_signed;
 mod ledger;
 mod may_sign;
 pub mod names;
+mod new_names;
 
 use std::path::Path;
 use std::sync::OnceLock;
@@ -47,6 +48,7 @@ pub use self::names::LEDGER_KEY_FILE;
 
 pub use self::last_signed::LastSigned;
 pub use self::names::{LAST_SIGNED_FILE, SIGNERS_FILE};
+pub use self::new_names::{check_new_cosigner, check_new_ledger, check_new_origin};
 pub use error::KeyError;
 pub use files::{create_dir, parent_of, put_private, read_private, remove_leftovers};
 pub use ledger::LedgerKeyring;
@@ -195,6 +197,7 @@ pub fn cosigner_key(path: &Path, name: Option<&str>) -> Result<SigningKey, KeyEr
     let key = match read_key(path, KeyType::Cosignature)? {
         Some(key) => key,
         None => {
+            name.map_or(Ok(()), check_new_cosigner)?;
             let seed = random_seed()?;
             let key = match name {
                 Some(name) => key_from_seed(name, KeyType::Cosignature, &seed)?,

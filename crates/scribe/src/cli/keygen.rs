@@ -44,7 +44,15 @@ struct Made {
 /// An invalid name, or a file that exists already.
 pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     let key = match (&arguments.origin, arguments.cosigner) {
-        (Some(name), true) => keys::new_key(name, KeyType::Cosignature)?,
+        (Some(name), true) => {
+            keys::check_new_cosigner(name)?;
+            keys::new_key(name, KeyType::Cosignature)?
+        }
+        // Any other file may be the owner key of an existing ledger, which keeps its name.
+        (Some(origin), false) if arguments.out.ends_with(keys::LEDGER_KEY_FILE) => {
+            keys::check_new_origin(origin)?;
+            keys::new_ledger_key(Some(origin))?
+        }
         (origin, _) => keys::new_ledger_key(origin.as_deref())?,
     };
     let name = arguments.out.file_name();

@@ -63,6 +63,7 @@ mod format_level;
 mod http_stream_bodies;
 mod kill;
 mod kinds;
+mod long_origins;
 mod member;
 mod missing_value;
 mod monitor;

@@ -172,10 +172,13 @@ fn first_member(arguments: &Arguments) -> Result<(), Failure> {
         ))
         .hint("others can join it: `scribe cluster token`, asked of the running node"));
     }
+    let origin = arguments.origin.as_deref().or(config.origin.as_deref());
     if read_identity(&RealDisk, data_dir)?.is_some() {
         config.expect_keys()?;
         // Checked now: a member compares its keys with its entries only when it leads.
         expect_own_keys(&node_options(&config)?).map_err(|error| start_failure(&error))?;
+    } else {
+        keys::check_new_ledger(key_dir, origin)?;
     }
     // The locks keep a node from running alone beside the files of a member.
     let mut locks = Vec::new();
@@ -189,7 +192,6 @@ fn first_member(arguments: &Arguments) -> Result<(), Failure> {
         node_id: 1,
     });
     // Makes missing keys now, so that the directory is complete. Existing keys stay.
-    let origin = arguments.origin.as_deref().or(config.origin.as_deref());
     let keys = KeyDir::open_or_create(key_dir, origin, identity.node_id)?;
     let files = files::create_for_one(key_dir, identity.cluster_id, identity.node_id, &world)?;
     if found.is_some() {
