@@ -2,7 +2,7 @@
 
 /**
  * @typedef {{step: string, error: string, unmet?: string | null, other_ledger?: string | null, later?: boolean,
- *   too_few_signers?: boolean, other_ledger_key?: boolean}} Refusal
+ *   too_few_listed?: boolean, too_few_signers?: boolean, other_ledger_key?: boolean}} Refusal
  * @typedef {{kind: string, owners: {key_name: string}[], logs: {key_name: string}[]}} TrustedNames
  * @typedef {[kind: string, title: string, text: string, hint?: string]} Verdict
  */
@@ -35,6 +35,10 @@ export function refusalVerdict(found, trust, isEvidence) {
     return ["unreadable", `Not verified: the ${trust.kind} is for another ledger`,
       `This ${trust.kind} is for ledger ${[...names].join(" or ")}, but the file is from ledger “${found.other_ledger}”.`,
       "Nothing is proved. Check that you have the right file, and obtain that ledger’s key from its operator, separately from the file."];
+  }
+  if (found.too_few_listed && found.unmet) {
+    return ["unreadable", "Not verified: the ledger had too few nodes", `${sentence(found.unmet)} That is normal after a recovery, but a stolen `
+      + "copy of the recovered node could also have signed this file.", "Ask for the file again once the cluster has grown and its owner has signed."];
   }
   if (found.unmet) {
     return ["unreadable", "Not verified: a cosignature is missing",

@@ -158,6 +158,13 @@ fn refusal(step: &'static str, error: impl ToString, cause: Option<&ReceiptError
         ("step", Json::text(step)),
         ("error", Json::text(error)),
         ("unmet", Json::maybe(cause.and_then(ReceiptError::missing_cosignature))),
+        (
+            "too_few_listed",
+            Json::Flag(matches!(
+                cause,
+                Some(ReceiptError::Signature(scribe_proof::PolicyError::TooFewListed { .. }))
+            )),
+        ),
         ("other_ledger", Json::maybe(other_ledger)),
     ]
 }

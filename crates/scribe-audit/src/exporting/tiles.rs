@@ -115,9 +115,7 @@ async fn write_all<'a, S: ExportSource>(
     })?;
     if let Some(trusted) = trusted {
         trusted.evaluate(&signed).map_err(|error| match error {
-            scribe_proof::PolicyError::QuorumNotMet { .. } => {
-                ExportError::MissingCosignature(error)
-            }
+            _ if error.is_unmet_quorum() => ExportError::MissingCosignature(error),
             _ => ExportError::Mismatch(format!("the newest checkpoint does not match: {error}")),
         })?;
     }

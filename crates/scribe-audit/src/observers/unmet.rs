@@ -9,6 +9,9 @@ pub(super) fn words(error: &PolicyError) -> String {
             "a cosignature is missing: {error}. That alone proves no change: a witness or a node may be away, or the \
              policy is out of date. But a witness also refuses a second history, so find out why"
         ),
+        PolicyError::TooFewListed { .. } => format!(
+            "{error}. That alone proves no change: a recovery lists one node until the cluster has grown again"
+        ),
         PolicyError::NotSigned { .. } => format!(
             "{error}. If the ledger has replaced its key, ask its owner to run `scribe policy sign`, or for the new key"
         ),

@@ -4,7 +4,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use scribe_client::Client;
-use scribe_proof::PolicyError;
 use serde::Serialize;
 
 use super::args::ClientArgs;
@@ -85,7 +84,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let signed = client.checkpoint().await?;
     if let Some(trust) = &trust {
         trust.evaluate(&signed).map_err(|error| match error {
-            PolicyError::QuorumNotMet { .. } => Failure::missing_cosignature(error),
+            _ if error.is_unmet_quorum() => Failure::missing_cosignature(&error),
             _ => Failure::verification(format!("checkpoint does not match: {error}")),
         })?;
         say("the signatures are valid");

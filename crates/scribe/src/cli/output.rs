@@ -6,7 +6,7 @@ use std::io::{self, IsTerminal as _, Write as _};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use scribe_client::TransportError;
 use scribe_client::wire::Kind;
-use scribe_proof::readable;
+use scribe_proof::{PolicyError, readable};
 
 pub(super) use scribe_convert::shell_word;
 pub(crate) use scribe_proof::readable::show_key;
@@ -123,7 +123,12 @@ impl Failure {
     }
 
     /// The ledger has signed, and the policy demands more cosignatures.
-    pub(super) fn missing_cosignature(quorum: impl Display) -> Failure {
+    pub(super) fn missing_cosignature(quorum: &PolicyError) -> Failure {
+        if let PolicyError::TooFewListed { .. } = quorum {
+            return Failure::verification(format!("not verified: {quorum}"))
+                .hint("ask again once the cluster has grown and its owner has signed")
+                .hint("to accept the smaller cluster instead, run `scribe policy update --policy POLICY --out POLICY`");
+        }
         Failure::verification(format!("not verified: a cosignature is missing: {quorum}"))
             .hint("a witness or a node may have been away, or the policy names former nodes. An older file needs the policy of its date")
             .hint("but a witness also refuses to cosign a fork: if its cosignature stays missing, ask its operator why")

@@ -209,6 +209,12 @@ async fn continue_under_new_keys(
     if may_keep_name && !is_owned {
         later::warn_of_kept_name(read_first_key(&config.key_dir)?.name());
     }
+    if is_owned {
+        say(
+            "note: the new list names one node. A policy that requires more rejects the ledger until the cluster has grown and \
+             you have run `scribe policy sign`; the vkey verifies it now",
+        );
+    }
     if has_rules {
         say(later::STOPPED_RULES);
     }

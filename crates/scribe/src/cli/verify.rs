@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use scribe_proof::answer::ANSWER_LENGTH_MAX;
 use scribe_proof::field::FieldPath;
 use scribe_proof::filter::Field;
-use scribe_proof::policy::{PolicyError, Trust};
+use scribe_proof::policy::Trust;
 use scribe_proof::{
     Answer, Checkpoint, Entry, Hash, Included, LeafKind, Policy, Receipt, ReceiptError,
     SearchAnswer, SignedCheckpoint, consistency, readable,
@@ -659,8 +659,12 @@ fn read_checkpoint(path: &Path, trust: Option<&dyn Trust>) -> Result<Checkpoint,
         parse_signed(&text, SignedCheckpoint::parse).map_err(|error| failed(error.to_string()))?;
     if let Some(trust) = trust {
         trust.evaluate(&signed).map_err(|error| match error {
-            PolicyError::QuorumNotMet { .. } => {
-                Failure::missing_cosignature(format_args!("`{}`: {error}", path.display()))
+            _ if error.is_unmet_quorum() => {
+                let failure = Failure::missing_cosignature(&error);
+                Failure {
+                    message: format!("{} (`{}`)", failure.message, path.display()),
+                    ..failure
+                }
             }
             _ => failed(error.to_string()),
         })?;

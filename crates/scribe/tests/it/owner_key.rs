@@ -1,4 +1,5 @@
-//! The vkey and the policy of the first day verify the ledger after replacements, rotations and losses.
+//! The vkey and the policy of the first day verify the ledger after replacements, rotations and losses, unless the
+//! cluster has become smaller than the policy requires.
 
 use std::fs;
 use std::path::Path;
@@ -59,6 +60,52 @@ impl User<'_> {
             self.ok(&format!("verify {key}.proof {trust}"));
             self.ok(&format!("verify {key}.evidence {trust}"));
         }
+    }
+}
+
+/// The first day's policy of two of three rejects all that a recovered node signs, until its user lowers the threshold.
+fn only_an_updated_policy_accepts_one_node(user: &User<'_>) {
+    user.ok("put log/recovered {} --vkey vkey --pin vkey.pin");
+    user.ok("prove log/recovered --out recovered.proof");
+    user.ok("query log/ --out recovered.evidence");
+    let lines = [
+        "verify recovered.proof --policy",
+        "verify recovered.evidence --policy",
+        "get log/recovered --policy",
+        "query log/ --out again.evidence --policy",
+        "checkpoint --policy",
+        "audit --policy",
+        "policy check",
+    ];
+    for line in lines {
+        user.says(
+            3,
+            &format!("{line} policy"),
+            "the owner's list names 1 node, and your policy requires 2",
+        );
+    }
+    assert!(!user.dir.join("again.evidence").exists());
+    // A signed result needs the nodes' majority even if the quorum does not.
+    let policy = fs::read_to_string(user.dir.join("policy")).unwrap();
+    fs::write(user.dir.join("no-quorum"), policy.replace("quorum node-majority", "quorum none"))
+        .unwrap();
+    user.ok("verify recovered.proof --policy no-quorum");
+    user.says(
+        3,
+        "verify recovered.evidence --policy no-quorum",
+        "1 more than the owner's list names",
+    );
+
+    user.says(
+        3,
+        "checkpoint --policy policy",
+        "`scribe policy update --policy POLICY --out POLICY`",
+    );
+    user.says(1, "policy update --policy policy --out updated", "must cosign from 2 to 1");
+    assert!(!user.dir.join("updated").exists());
+    user.says(0, "policy update --policy policy --out updated --yes", "- witness node-1 ");
+    for line in lines {
+        user.ok(&format!("{line} updated"));
     }
 }
 
@@ -129,18 +176,17 @@ async fn first_vkey_and_policy_outlast_every_machine_and_key_of_a_cluster() {
     survivor.start(&[]);
     ready(&survivor.url()).await;
     user.url = survivor.url();
-    user.writes_and_verifies("recovered");
+    only_an_updated_policy_accepts_one_node(&user);
+    user.ok("verify recovered.evidence --vkey vkey");
     let retried = user.ok("put once 1 --idempotency-key retried");
     assert_eq!(retried.split_whitespace().nth(1), index.split_whitespace().nth(1));
     user.says(3, "verify recovered.proof --vkey signing", "not signed");
     for key in ["first", "without-2", "without-3", "rotated"] {
         user.verifies(key);
     }
-    user.says(0, "audit --policy policy --checkpoint first.checkpoint", "after a recovery at");
-    user.says(0, "policy check policy", "cosigned by");
+    user.says(0, "audit --policy updated --checkpoint first.checkpoint", "after a recovery at");
+    user.says(0, "policy check updated", "cosigned by");
     // An updated policy no longer accepts the stolen keys.
-    user.says(0, "policy update --policy policy --out updated --yes", "- witness node-1 ");
-    user.ok("verify recovered.proof --policy updated");
     user.says(3, "verify rotated.proof --policy updated", "not signed");
 
     // With only a token, a current owner must sign.
@@ -294,13 +340,12 @@ async fn recovery_outranks_a_lost_list_and_the_old_majority_convinces_no_pin_and
     survivor.start(&flags);
     ready(&survivor.url()).await;
     user.url = survivor.url();
-    user.writes_and_verifies("recovered");
+    let stated = "the owner states that the ledger was recovered";
     user.says(3, "put after 1 --vkey vkey --pin lost.pin", "was recovered at");
-    for line in
-        ["audit --policy policy --checkpoint", "policy update --policy policy --out new --pin"]
-    {
-        user.says(3, &format!("{line} lost.pin"), "the owner states that the ledger was recovered");
-    }
+    user.says(3, "policy update --policy policy --out new --pin lost.pin", stated);
+    user.ok("policy update --policy policy --out policy --yes");
+    user.writes_and_verifies("recovered");
+    user.says(3, "audit --policy policy --checkpoint lost.pin", stated);
     user.save("recovered.checkpoint", "checkpoint");
 
     cluster.nodes.values_mut().for_each(|node| node.start(&flags));
@@ -350,12 +395,8 @@ async fn repair_that_is_killed_at_any_write_is_repeated() {
             node.start(&[]);
             ready(&node.url()).await;
             user.url = node.url();
-            user.ok("put after 1 --policy policy");
-            user.says(
-                0,
-                "audit --policy policy --checkpoint first.checkpoint",
-                "after a recovery at",
-            );
+            user.ok("put after 1 --vkey vkey");
+            user.says(0, "audit --vkey vkey --checkpoint first.checkpoint", "after a recovery at");
             node.kill();
             fs::remove_dir_all(&node.home).unwrap();
             if !was_killed {

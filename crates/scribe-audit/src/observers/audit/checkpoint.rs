@@ -44,6 +44,9 @@ pub(crate) fn evaluate(
             PolicyError::QuorumNotMet { .. } => {
                 "`scribe policy check POLICY` shows who cosigns now"
             }
+            PolicyError::TooFewListed { .. } => {
+                "ask again once the cluster has grown and its owner has signed"
+            }
             _ => "is --vkey (or --policy) the one of this ledger?",
         })
     })

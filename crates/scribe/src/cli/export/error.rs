@@ -19,7 +19,7 @@ impl From<ExportError> for Failure {
             ExportError::DamagedStore(_) => Failure::verification(message)
                 .hint("`scribe repair` checks the directory of a stopped node"),
             ExportError::Mismatch(_) => Failure::verification(message),
-            ExportError::MissingCosignature(_) => Failure::missing_cosignature(message),
+            ExportError::MissingCosignature(quorum) => Failure::missing_cosignature(&quorum),
             ExportError::LaterErasure(_) => Failure::verification(message)
                 .hint("if the ledger key was replaced meanwhile, export again"),
             ExportError::TooManyErasures(_) => {

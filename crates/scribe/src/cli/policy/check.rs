@@ -93,6 +93,9 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     output.print(checked.to_text(), &checked)?;
     match evaluated {
         Ok(_) => Ok(()),
+        Err(short @ scribe_proof::PolicyError::TooFewListed { .. }) => {
+            Err(Failure::missing_cosignature(&short))
+        }
         Err(error) => Err(Failure::verification(format!(
             "the checkpoint does not satisfy the policy: {error}"
         ))),

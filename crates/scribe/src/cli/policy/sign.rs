@@ -1,5 +1,6 @@
 //! `scribe policy sign`: the owner names the ledger's current keys.
 
+use std::cmp::Ordering;
 use std::path::PathBuf;
 
 use scribe_client::wire::SignersRequest;
@@ -16,7 +17,7 @@ use crate::world::World;
 ///
 /// Run this on your workstation after you add, remove or replace a node, or rotate the ledger key. Any token will do.
 /// Every checkpoint then carries the list, so verifiers with the owner's vkey, or with a policy that names it, need no
-/// update. The private key is not sent.
+/// update, unless their policy requires more nodes than the list's majority. The private key is not sent.
 ///
 /// The keys are the node's word. Compare each new one with the log of its node before you sign: a dishonest member could
 /// otherwise appoint its own majority. The first list raises the ledger's format level to 8.
@@ -76,9 +77,15 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         && entry.signers().nodes.len() > 1
     {
         say(format_args!(
-            "warning: node {id} was the only listed node, so its keys alone can still satisfy a policy that was never updated\n\
+            "warning: node {id} was the only listed node, so its keys alone satisfy a policy that was saved or updated in that time\n\
              hint: replace that node, and destroy its key directory"
         ));
+    }
+    let listed = entry.signers().nodes.len();
+    if let Some(warning) =
+        current.and_then(|list| smaller_majority_warning(list.nodes.len(), listed))
+    {
+        say(warning);
     }
     warn_of_dropped(&ledger.owner_keys, &owners);
     if !arguments.yes {
@@ -90,7 +97,45 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     output.print(format_args!("checkpoints now carry the list {serial}"), &signed)
 }
 
+/// A list never lowers a threshold, so the verifiers' policies then tolerate fewer failures, or reject the ledger.
+fn smaller_majority_warning(listed_before: usize, listed: usize) -> Option<String> {
+    let (before, after) = (listed_before / 2 + 1, listed / 2 + 1);
+    if after >= before {
+        return None;
+    }
+    let effect = match before.cmp(&listed) {
+        Ordering::Greater => "rejects every checkpoint under this list".to_owned(),
+        Ordering::Equal => format!("then needs all {listed} listed nodes"),
+        Ordering::Less => format!("then needs {before} of the {listed} listed nodes"),
+    };
+    Some(format!(
+        "warning: the majority shrinks from {before} to {after}, but a list never lowers a threshold: a policy of {before} of \
+         {listed_before} {effect}\n\
+         hint: to accept the smaller cluster, verifiers run `scribe policy update --policy POLICY --out POLICY`"
+    ))
+}
+
 fn lines(signers: &LedgerSigners) -> Vec<String> {
     let nodes = signers.nodes.iter().map(|(id, key)| format!("node {id} {key}"));
     std::iter::once(format!("ledger key {}", signers.log)).chain(nodes).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn smaller_majority_says_what_the_policy_then_needs() {
+        for (before, after, effect) in [
+            (5, 3, "3 of 5 then needs all 3 listed nodes"),
+            (7, 5, "4 of 7 then needs 4 of the 5 listed nodes"),
+            (3, 1, "2 of 3 rejects every checkpoint"),
+        ] {
+            let warning = smaller_majority_warning(before, after).unwrap();
+            assert!(warning.contains(effect), "{warning}");
+        }
+        for (before, after) in [(3, 3), (3, 2), (1, 3)] {
+            assert_eq!(smaller_majority_warning(before, after), None);
+        }
+    }
 }

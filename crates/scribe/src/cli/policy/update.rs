@@ -18,6 +18,9 @@ use crate::observers::monitor::proof::{Consistency, consistent};
 /// A policy follows the lists of its owner without any update. Use this command after a disk was stolen: the new policy
 /// accepts no earlier list. It also rejects older files, so keep the old one; if --out would overwrite it, the command
 /// saves a copy first. External witnesses, groups and comments are preserved.
+///
+/// A list never lowers a policy's threshold. To accept a smaller cluster, use this command: it shows the lower
+/// threshold, asks, and writes the majority of the list.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:
   $ scribe policy update --policy ledger.policy --out new.policy --pin pinned.txt")]
@@ -55,15 +58,33 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     let client = arguments.client.connect()?;
     let newest = client.checkpoint_for(&old).await?;
+    let (new, serial) = old.updated_by(&newest).map_err(|error| {
+        Failure::verification(format!("the newest checkpoint does not satisfy the policy: {error}"))
+            .hint("if the nodes have changed, the owner runs `scribe policy sign`")
+    })?;
     if let Some(path) = &arguments.pin {
         let pinned = read_checkpoint(path)?.0;
         if let Err(failure) = check_pin(&client, &pinned, &newest).await {
-            return Err(with_recovery(failure, &client, &old, &pinned).await);
+            // The old policy may reject the list that states the recovery.
+            return Err(with_recovery(failure, &client, &new, &pinned).await);
         }
     }
     let size = newest.checkpoint().size.get();
-    let (text, changes) = with_list_of(&newest, &old_text, &old)?;
+    if serial == 0 {
+        say(
+            "note: the checkpoint carries no list of this policy's owner, who runs `scribe policy sign` after each change",
+        );
+    }
+    let (text, changes) = rewritten(&old_text, &old, &new, serial);
     changes.iter().for_each(say);
+    if let Some((before, after)) = old.node_threshold().zip(new.node_threshold())
+        && after < before
+    {
+        say(format_args!(
+            "warning: this lowers the number of nodes that must cosign from {before} to {after}. If the cluster will grow \
+             again, keep your policy and wait"
+        ));
+    }
     if changes.is_empty() {
         say("nothing to change");
     } else if !arguments.yes {
@@ -91,30 +112,17 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The policy's text with the keys and the serial of the checkpoint's list, and the lines that this changes.
-fn with_list_of(
-    newest: &SignedCheckpoint,
-    old_text: &str,
-    old: &Policy,
-) -> Result<(String, Vec<String>), Failure> {
-    let report = old.evaluate(newest).map_err(|error| {
-        Failure::verification(format!("the newest checkpoint does not satisfy the policy: {error}"))
-            .hint("if the nodes have changed, the owner runs `scribe policy sign`")
-    })?;
-    if report.serial == 0 {
-        say(
-            "note: the checkpoint carries no list of this policy's owner, who runs `scribe policy sign` after each change",
-        );
-    }
+/// The text of the `new` policy with the list's serial and the old comments, and the lines that differ from the `old` one.
+fn rewritten(old_text: &str, old: &Policy, new: &Policy, serial: u64) -> (String, Vec<String>) {
     // An owner whose lowest serial is higher keeps it.
     let raised = |line: &str| match line.rsplit_once(' ').filter(|_| line.starts_with('#')) {
         Some((owner, lowest)) => {
-            format!("{owner} {}\n", report.serial.max(lowest.parse().unwrap_or(0)))
+            format!("{owner} {}\n", serial.max(lowest.parse().unwrap_or(0)))
         }
         None => format!("{line}\n"),
     };
     let before = old.to_text();
-    let after: String = old.in_force(newest, &report).to_text().lines().map(raised).collect();
+    let after: String = new.to_text().lines().map(raised).collect();
     let only_in = |sign: char, these: &str, others: &str| -> Vec<String> {
         let lines = these.lines().filter(|line| others.lines().all(|other| other != *line));
         lines.map(|line| format!("{sign} {line}")).collect()
@@ -128,7 +136,7 @@ fn with_list_of(
         true => old_text.to_owned(),
         false => remarks.chain([after]).collect(),
     };
-    Ok((text, changes))
+    (text, changes)
 }
 
 /// Older receipts and evidence files may verify only under the old policy. An earlier copy of this name stays.

@@ -68,7 +68,7 @@ impl Signers {
         };
         match self.evaluate(&SignedCheckpoint::parse(note).map_err(|error| wrong(&error))?) {
             Ok(_) => Ok(()),
-            Err(quorum @ PolicyError::QuorumNotMet { .. }) => Err(not_written(&quorum)),
+            Err(quorum) if quorum.is_unmet_quorum() => Err(unmet(&quorum)),
             Err(error) => Err(wrong(&error)),
         }
     }
@@ -94,6 +94,14 @@ impl Trust for Signers {
     }
 }
 
+fn unmet(quorum: &PolicyError) -> Failure {
+    match quorum {
+        // No attempt succeeds until the owner signs another list.
+        PolicyError::TooFewListed { .. } => Failure::missing_cosignature(quorum),
+        _ => not_written(quorum),
+    }
+}
+
 /// A later attempt may succeed, so the exit code is not that of a forgery.
 fn not_written(quorum: &dyn std::fmt::Display) -> Failure {
     Failure::unexpected(format!("a cosignature is missing, so nothing was written: {quorum}"))
@@ -103,7 +111,7 @@ fn not_written(quorum: &dyn std::fmt::Display) -> Failure {
 /// The failure of a file that a node has just sent.
 pub(crate) fn wrong(error: EvidenceError) -> Failure {
     if let Some(quorum) = error.missing_cosignature() {
-        return not_written(quorum);
+        return unmet(quorum);
     }
     if let Reason::TooFewSigners(_) = error.reason {
         return not_written(&error.reason);
