@@ -7,7 +7,7 @@ import signal
 import time
 
 from home import DIRECTORIES, Home, two_days_ago, wait_until
-from level_7 import keep_signed_result, table
+from level_7 import keep_signed_result, run_with_status, table
 
 MARCH = "--from 2026-03-01 --until 2026-04-01"
 
@@ -26,7 +26,7 @@ def send_logs(home: Home, month: int) -> None:
 
 
 def described(home: Home) -> None:
-    """Descriptions with each option, signed results of rules 2, and two sealed segments with columns."""
+    """Descriptions with each option, signed results, and two sealed segments with columns."""
     with home.serving(*DIRECTORIES, stop=signal.SIGKILL):
         home.wait_ready()
         home.put(b"audit/notes", b"not an event")
@@ -62,7 +62,7 @@ def described(home: Home) -> None:
 
 
 def repeated(home: Home) -> None:
-    """A source that keeps repeated row keys, and one with a pending line. The source NAME sends exports/NAME/ to audit/NAME."""
+    """A source with a repeated row key, and one with a pending line. The source NAME sends exports/NAME/ to audit/NAME."""
     for name in ("repeats", "pending"):
         (home.path / "exports" / name).mkdir(parents=True)
     export = home.path / "exports/repeats/0.csv"
@@ -71,8 +71,8 @@ def repeated(home: Home) -> None:
     (home.path / "exports/pending/0.log").write_bytes(b"whole\nwithout a newline")
     with home.serving(*DIRECTORIES, stop=signal.SIGKILL, variables=two_days_ago()):
         home.wait_ready()
-        home.run("append", "audit/repeats", "exports/repeats/", "--source=repeats", "--csv", "--row-key=id", "--keep-repeats")
-        home.run("append", "audit/pending", "exports/pending/0.log", "--source=pending")
+        home.run("append", "audit/repeats", "exports/repeats/", "--source=repeats", "--csv", "--row-key=id")
+        run_with_status(home, 2, "append audit/pending exports/pending/0.log --source pending --lines")
         home.keep_entries()
 
 

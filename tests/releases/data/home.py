@@ -68,10 +68,6 @@ class Home:
     def size(self) -> int:
         return int(json.loads(self.ask("GET", "/v1/ledger"))["tree_size"])
 
-    def wait_level(self, level: int) -> None:
-        magic = b"SCRMANI%d" % level
-        wait_until(f"the ledger has level {level}", lambda: (self.path / "data/MANIFEST").read_bytes().startswith(magic))
-
     def fill(self, name: str) -> None:
         """Entries of every kind. Ends with a published one."""
         prefix = name.encode() + b"/"
@@ -108,7 +104,7 @@ class Home:
         events = [{"user": {"name": users.get(n, "cy")}, "at": f"2026-0{2 + n % 2}-09T10:15:00+01:00"} for n in range(1100)]
         body = "".join(f"{json.dumps(event)}\n" for event in events) + "no JSON\n"
         (self.path / "events").write_text(body)
-        self.ask("POST", "/v1/streams/audit/app", body.encode(), Content_Type="application/x-ndjson")
+        self.ask("POST", "/v1/streams/audit/app?keep_repeats=false", body.encode(), Content_Type="application/x-ndjson")
         self.ask("POST", "/v1/streams/audit/named", b"1\n1\n", Content_Type="application/x-ndjson", Idempotency_Key="batch-1")
         self.run("index", "add", "audit/app", "user.name", "--time", "at")
 

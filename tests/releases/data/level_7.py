@@ -1,4 +1,4 @@
-"""Ledgers with what 0.1.3 was the first to store. Only sign-in raises the format level to 7."""
+"""Ledgers with what 0.1.3 was the first to store."""
 
 import base64
 import contextlib
@@ -188,7 +188,7 @@ def sourced(home: Home) -> None:
         os.utime(path, (moment, moment))
         return path
 
-    def send(name: str, flags: str = "", status: int = 0) -> None:
+    def send(name: str, flags: str = "--lines", status: int = 0) -> None:
         run_with_status(home, status, f"append audit/{name} logs/{name}/ --source {name} {flags}")
 
     with home.serving(*DIRECTORIES, "--value-length-max", "64KiB", stop=signal.SIGKILL, variables=two_days_ago()):
@@ -201,10 +201,9 @@ def sourced(home: Home) -> None:
         send("rotated")
 
         for name, flags, before, after, status in (
-            ("late", "--from-end", lines("late", 0, 20), lines("late", 0, 25), 0),
-            ("cut", "", lines("cut", 0, 20), lines("cut", 20, 25), 3),
-            ("split", "", b"whole\nfirst half", b"whole\nfirst half, second half\nnext\n", 0),
-            ("changed", "", lines("changed", 0, 20), lines("changed", 0, 20).replace(b" 10", b" ten"), 3),
+            ("late", "--lines --from-end", lines("late", 0, 20), lines("late", 0, 25), 0),
+            ("cut", "--lines", lines("cut", 0, 20), lines("cut", 20, 25), 3),
+            ("split", "--lines", b"whole\nfirst half", b"whole\nfirst half, second half\nnext\n", 0),
         ):
             write(f"{name}/log", before)
             send(name, flags)
@@ -217,12 +216,14 @@ def sourced(home: Home) -> None:
         lost.unlink()
         send("missing", status=3)
 
-        # The second export begins with rows of the first, and the third ends with such rows.
-        for number, (first, end) in enumerate(((20, 60), (40, 80), (0, 30))):
-            write(f"tables/{number}.csv", table(first, end))
-            send("tables", "--csv")
+        # The second file begins with lines of the first, and the third ends with such lines.
+        for number, (first, end) in enumerate(((150, 400), (250, 450), (0, 300))):
+            write(f"shared/{number}.txt", lines("shared", first, end))
+            send("shared")
+        write("tables/0.csv", table(0, 80))
+        send("tables", "--csv --row-key none")
         write("lists/0.json", b'{"Records":[{"id":1},{"id":2}]}')
-        send("lists", "--events-in Records")
+        send("lists", "--events-in Records --row-key none")
 
         write("named", lines("named", 0, 20))
         home.run("append", "audit/named", "--lines", "--idempotency-key", "load-1", stdin=lines("named", 0, 20).decode())
@@ -295,7 +296,6 @@ def scrubbed(home: Home) -> None:
     serve = [*DIRECTORIES, "--archive", f"file://{archive}"]
     with home.serving(*serve):
         home.wait_ready()
-        home.wait_level(6)
         for key in (b"first", b"lost", b"last"):
             home.put(key, b"the %s value" % key, "?wait=archived")
         shutil.copytree(archive, damaged)

@@ -6,7 +6,7 @@ import signal
 import time
 
 from home import DIRECTORIES, Home, two_days_ago, wait_until
-from level_7 import table
+from level_7 import run_with_status, table
 
 
 def keyed(home: Home) -> None:
@@ -21,8 +21,8 @@ def keyed(home: Home) -> None:
             moment = old + 60 * int(path.stem)
             os.utime(path, (moment, moment))
 
-    def send(name: str, flags: str = "--csv --row-key id") -> None:
-        home.run("append", f"audit/{name}", f"exports/{name}/", "--source", name, *flags.split())
+    def send(name: str, flags: str = "--csv --row-key id", status: int = 0) -> None:
+        run_with_status(home, status, f"append audit/{name} exports/{name}/ --source {name} {flags}")
 
     with home.serving(*DIRECTORIES, stop=signal.SIGKILL, variables=two_days_ago()):
         home.wait_ready()
@@ -32,7 +32,7 @@ def keyed(home: Home) -> None:
         home.erase_matches("audit/overlapping", "user=u25", "--wait", "5m")
 
         write("adopted/0.csv", table(0, 20))
-        send("adopted", "--csv")
+        send("adopted", "--csv --row-key none")
         write("adopted/1.csv", table(10, 30))
         send("adopted")
 
@@ -43,7 +43,7 @@ def keyed(home: Home) -> None:
         write("unterminated/0.csv", table(0, 30).rstrip())
         send("unterminated")
         write("waiting/0.csv", table(0, 30).rstrip(), is_fresh=True)
-        send("waiting")
+        send("waiting", status=2)
 
         write("lists/0.json", json.dumps([{"user": {"id": number}, "day": "monday"} for number in range(3)]).encode())
         send("lists", "--events-in . --row-key user.id,day")
@@ -64,7 +64,7 @@ def summarized(home: Home) -> None:
         query = "query audit/app user=u1 --time at --output json"
         home.keep_outputs(*(f"{query} --from 2026-{month}-01 --until 2026-{month}-11" for month in months))
         summaries = [home.path / f"data/summaries/{number:010}" for number in range(len(months))]
-        wait_until("each segment has a summary", lambda: all(path.exists() for path in summaries))
+        wait_until("each segment has columns", lambda: all(b"SCRCOL1" in path.read_bytes() for path in summaries))
         home.keep_entries()
 
 

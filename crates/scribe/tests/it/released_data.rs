@@ -4,6 +4,8 @@ mod descriptions;
 mod from_level_4;
 mod from_level_6;
 mod from_level_7;
+mod from_level_8;
+mod kinds;
 mod row_keys;
 
 use std::collections::BTreeMap;
@@ -36,6 +38,10 @@ use self::from_level_7::{
     floors, forwarder, moved_rows, paused_retention, scrub_copy_and_gaps, sign_in,
     signed_results_and_order, sources,
 };
+use self::from_level_8::{
+    files_with_lists, members_with_lists, recovered_ledger, restored_revocation, witness_with_list,
+};
+use self::kinds::{results_of_rules_3, sources_with_kinds};
 use self::row_keys::{keyed_sources, summaries};
 use crate::processes::{command, ok};
 use crate::support::{Connection, TestServer, request};
@@ -87,13 +93,34 @@ releases! {
         sign_in, sources, forwarder, signed_results_and_order, paused_retention, scrub_copy_and_gaps, floors, moved_rows,
         keyed_sources, summaries
     ],
-    r3c786847 = "3c786847": [
-        directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive, recovery,
+    r3c786847 = "3c786847": [directory_and_proofs], large: [
+        export_and_tiles, witness_state, cluster, answers_tokens_and_archive, recovery, evicted,
         field_indexes, erasures_and_rules, encrypted_archive, unfinished_erasure, followed_tables,
         compressed_directory, compressed_archive, due_sweep, restored_before_first_start, row_histories,
         sign_in, sources, forwarder, signed_results_and_order, paused_retention, scrub_copy_and_gaps, floors, moved_rows,
         keyed_sources, summaries, described_results, columns, repeats_and_pending_lines
+    ],
+    r717ffcb6 = "717ffcb6": [
+        directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive, recovery,
+        field_indexes, erasures_and_rules, encrypted_archive, unfinished_erasure, followed_tables,
+        compressed_directory, compressed_archive, due_sweep, restored_before_first_start, row_histories,
+        sign_in, sources, forwarder, signed_results_and_order, paused_retention, scrub_copy_and_gaps, floors, moved_rows,
+        keyed_sources, summaries, described_results, columns, repeats_and_pending_lines,
+        files_with_lists, members_with_lists, witness_with_list, recovered_ledger, restored_revocation,
+        sources_with_kinds, results_of_rules_3
     ], large: [evicted],
+}
+
+const RELEASE_0_1_6: &str = "717ffcb6";
+
+fn is_before(commit: &str, other: &str) -> bool {
+    let position = |wanted| RELEASES.iter().position(|commit| *commit == wanted).unwrap();
+    position(commit) < position(other)
+}
+
+/// The level of a release's ledger whose features need this one. From 0.1.6 on, a new ledger starts at level 7.
+fn level(commit: &str, needed: u32) -> u32 {
+    if is_before(commit, RELEASE_0_1_6) { needed } else { needed.max(7) }
 }
 
 fn data() -> PathBuf {
@@ -181,6 +208,11 @@ fn bucket(home: &Path) -> Bucket {
     Bucket::open(&format!("file://{}/archive", home.display()), None, &World::real())
         .unwrap()
         .with_keys(keys)
+}
+
+/// The upgrade step for an unencrypted archive that no node has opened since 0.1.6. `archive check` requires it.
+fn make_private(archive: &Path) {
+    ok(Command::new("chmod").arg("o=").arg(archive.join("log")));
 }
 
 fn with_archive(home: &Path) -> NodeOptions {
@@ -271,12 +303,13 @@ async fn directory_and_proofs(commit: &str) {
     drop(server);
     node.shutdown().await;
     // From 0.1.1 on, a new ledger records its archive. From 0.1.2 on, it then starts at level 6.
-    let released = match commit {
-        "e80232d" | "e116450" => "SCRMANI1",
-        "5683db7" => "SCRMANI3",
-        _ => "SCRMANI6",
+    let needed = match commit {
+        "e80232d" | "e116450" => 1,
+        "5683db7" => 3,
+        _ => 6,
     };
-    assert_eq!([before, magic(home)], [released; 2], "an upgrade raises no level");
+    let released = format!("SCRMANI{}", level(commit, needed));
+    assert_eq!([before, magic(home)], [released.as_str(); 2], "an upgrade raises no level");
 }
 
 /// The key that the release has handed out is the owner's.
@@ -331,16 +364,15 @@ async fn export_and_tiles(commit: &str) {
 
 async fn witness_state(commit: &str) {
     let top = unpack(commit, &["witness", "single/first.vkey", "single/first.checkpoint"]);
-    let (home, single) = (&top.path().join("witness"), &top.path().join("single"));
+    let single = &top.path().join("single");
+    let [vkey, older] = ["first.vkey", "first.checkpoint"].map(|name| text(single, name));
+    expect_witness_state(&top.path().join("witness"), &vkey, &older).await;
+}
+
+/// Starts the witness in `home` for the log `vkey`. It has cosigned a larger checkpoint than `older`.
+async fn expect_witness_state(home: &Path, vkey: &str, older: &str) {
     let mut witness = command(home, &["witness", "--key-dir", "keys", "--state-dir", "state"]);
-    witness.args([
-        "--output",
-        "json",
-        "--http-addr",
-        "127.0.0.1:0",
-        "--log",
-        text(single, "first.vkey").trim(),
-    ]);
+    witness.args(["--output", "json", "--http-addr", "127.0.0.1:0", "--log", vkey.trim()]);
     let mut witness = witness.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
     let mut started = String::new();
     BufReader::new(witness.stdout.take().unwrap()).read_line(&mut started).unwrap();
@@ -349,7 +381,7 @@ async fn witness_state(commit: &str) {
         started["url"].as_str().unwrap().trim_start_matches("http://").trim_end_matches('/');
 
     // It refuses an older checkpoint, and names the size that it cosigned.
-    let body = format!("old 0\n\n{}", text(single, "first.checkpoint"));
+    let body = format!("old 0\n\n{older}");
     let mut connection = Connection::open(address.parse().unwrap()).await;
     connection.write(&request("POST", "/add-checkpoint", &[], Some(body.as_bytes()))).await;
     let reply = connection.reply(false).await;
@@ -364,10 +396,21 @@ async fn witness_state(commit: &str) {
 
 async fn cluster(commit: &str) {
     let top = unpack(commit, &["cluster"]);
+    let nodes = start_members(&top.path().join("cluster")).await;
+    for (node, home) in &nodes {
+        compare_entries(node, home).await;
+    }
+    for (node, _) in nodes {
+        node.shutdown().await;
+    }
+}
+
+/// Starts the three members in this directory, and waits until they have published a write. Returns each with its directory.
+async fn start_members(top: &Path) -> Vec<(Node, PathBuf)> {
     let peers: BTreeMap<u64, String> = (1..=3).map(|id| (id, free_address())).collect();
     let mut nodes = Vec::new();
     for (id, raft_addr) in peers.clone() {
-        let home = top.path().join(format!("cluster/node-{id}"));
+        let home = top.join(format!("node-{id}"));
         // A member's certificate is valid for two years.
         ok(&mut command(&home, &["cluster", "renew", "--key-dir", "keys"]));
         let options = NodeOptions { raft_addr, peers: peers.clone(), ..options(&home) };
@@ -378,16 +421,11 @@ async fn cluster(commit: &str) {
         first.append(put("today", "a value")).await.is_ok()
     })
     .await;
-    for (node, home) in &nodes {
-        compare_entries(node, home).await;
-    }
     eventually("it publishes", async || {
         first.base().publish(first.base().applied_size()).await.is_ok()
     })
     .await;
-    for (node, _) in nodes {
-        node.shutdown().await;
-    }
+    nodes
 }
 
 async fn answers_tokens_and_archive(commit: &str) {

@@ -9,7 +9,7 @@ use scribe_node::node::Node;
 use scribe_node::node::options::NodeOptions;
 use serde_json::{Value, json};
 
-use super::{bucket, compare_entries, magic, options, text, unpack, with_archive};
+use super::{bucket, compare_entries, level, magic, options, text, unpack, with_archive};
 use crate::files::files;
 use crate::processes::{command, ok, outcome};
 use crate::support::{Reply, TestServer};
@@ -158,8 +158,13 @@ pub async fn check_files(home: &Path, level: u32, evidence: &[(&str, usize)]) {
 pub async fn field_indexes(commit: &str) {
     let top = unpack(commit, &["indexed"]);
     let home = &top.path().join("indexed");
-    check_files(home, 4, &[("search", 2), ("current", 1), ("list", 2), ("history", 2)]).await;
-    let ledger = Opened::compared(home, &options(home), 4).await;
+    check_files(
+        home,
+        level(commit, 4),
+        &[("search", 2), ("current", 1), ("list", 2), ("history", 2)],
+    )
+    .await;
+    let ledger = Opened::compared(home, &options(home), level(commit, 4)).await;
 
     // A pause counts as an hour at most, so the ledger still knows the release's idempotency keys.
     let (server, events) = (&ledger.server, text(home, "events"));
@@ -180,18 +185,18 @@ pub async fn field_indexes(commit: &str) {
     run(home, "verify today.evidence --policy policy --csv today.csv --conclusive=false");
     assert_eq!(text(home, "today.csv").lines().count(), 1 + 4);
     ledger.stop().await;
-    assert_eq!(magic(home), "SCRMANI4", "an upgrade raises no level");
+    assert_eq!(magic(home), format!("SCRMANI{}", level(commit, 4)), "an upgrade raises no level");
 }
 
 pub async fn erasures_and_rules(commit: &str) {
     let top = unpack(commit, &["erased"]);
     let home = &top.path().join("erased");
-    check_files(home, 5, &[("before", 3), ("search", 3), ("history", 2)]).await;
+    check_files(home, level(commit, 5), &[("before", 3), ("search", 3), ("history", 2)]).await;
     run(
         home,
         "verify erased.receipt --erasure T-17/erasure.proof --done T-17/done.proof --policy policy",
     );
-    let ledger = Opened::compared(home, &with_archive(home), 5).await;
+    let ledger = Opened::compared(home, &with_archive(home), level(commit, 5)).await;
 
     let (address, named) = ("/v1/keys/customers%2F1%2Faddress", [("idempotency-key", "address")]);
     ledger
@@ -215,7 +220,7 @@ pub async fn erasures_and_rules(commit: &str) {
     ledger.wait_done(&confirmed["entries"][0]).await;
     ledger.stop().await;
     run(home, "audit data --key-dir keys --vkey ledger.vkey --checkpoint last.checkpoint");
-    assert_eq!(magic(home), "SCRMANI5", "an upgrade raises no level");
+    assert_eq!(magic(home), format!("SCRMANI{}", level(commit, 5)), "an upgrade raises no level");
 }
 
 pub async fn encrypted_archive(commit: &str) {
@@ -238,7 +243,7 @@ pub async fn encrypted_archive(commit: &str) {
     );
     let log = home.join("data/log");
     assert!(has_text(&log, "kept value") && !has_text(&log, "forgotten"));
-    let ledger = Opened::compared(home, &with_archive(home), 5).await;
+    let ledger = Opened::compared(home, &with_archive(home), level(commit, 5)).await;
     ledger.run("put today 1 --wait archived");
     ledger.stop().await;
     run(home, &format!("archive check {archive} --expect-entries"));
@@ -273,8 +278,8 @@ pub async fn unfinished_erasure(commit: &str) {
 pub async fn followed_tables(commit: &str) {
     let top = unpack(commit, &["followed"]);
     let home = &top.path().join("followed");
-    check_files(home, 5, &[("search", 4)]).await;
-    let ledger = Opened::compared(home, &options(home), 5).await;
+    check_files(home, level(commit, 5), &[("search", 4)]).await;
+    let ledger = Opened::compared(home, &options(home), level(commit, 5)).await;
     let mut amounts = BTreeMap::new();
     let list = ledger.server.get("/v1/keys?prefix=shop/public.payments/&limit=1000").await.json();
     for listed in list["keys"].as_array().unwrap() {

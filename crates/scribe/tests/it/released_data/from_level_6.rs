@@ -11,7 +11,9 @@ use scribe_proof::hash::sha256;
 use serde_json::{Value, json};
 
 use super::from_level_4::{Opened, assert_keeps, check_files, run, stored};
-use super::{bucket, compare_entries, magic, options, text, unpack, with_archive};
+use super::{
+    bucket, compare_entries, level, magic, make_private, options, text, unpack, with_archive,
+};
 use crate::erasure_support::{files_in, files_with, read_plain};
 use crate::processes::{command, outcome};
 use crate::test_cluster::eventually;
@@ -54,8 +56,10 @@ pub fn compare_outputs(ledger: &Opened, home: &Path) {
         let printed = ledger.run(&line);
         let today: Vec<Value> =
             printed.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-        // The release has counted its one event with two actors under both, which the changelog lists.
-        if line.contains("--count-by @who") {
+        // Rules 2 have counted the one event with two actors under both, which the changelog lists.
+        if line.contains("--count-by @who")
+            && text(home, "search.evidence").contains(r#""rules":2"#)
+        {
             let total =
                 |rows: &[Value]| rows.iter().map(|row| row["count"].as_u64().unwrap()).sum::<u64>();
             assert_eq!(total(&today) + 1, total(released.as_array().unwrap()), "{line}");
@@ -75,12 +79,12 @@ pub async fn compressed_directory(commit: &str) {
     assert_eq!(count_sweeps(&stored::<Value>(home, "responses")["/v1/erasures"]), 1);
     assert!(!has_key_hash(home), "the sweep has reached the packed segment");
 
-    check_files(home, 6, &[("search", 3), ("history", 2)]).await;
+    check_files(home, level(commit, 6), &[("search", 3), ("history", 2)]).await;
     run(home, "verify latest.answer --policy policy");
     run(home, "verify erasures --policy policy");
     let receipts = "--erasure order/erasure.proof --done order/done.proof";
     run(home, &format!("verify erased.receipt {receipts} --policy policy"));
-    let ledger = Opened::compared(home, &with_archive(home), 6).await;
+    let ledger = Opened::compared(home, &with_archive(home), level(commit, 6)).await;
     compare_outputs(&ledger, home);
 
     // Today's erasure rewrites a segment and a piece that the release has compressed.
@@ -113,6 +117,9 @@ pub async fn compressed_archive(commit: &str) {
     let time_mark = [&[0xff_u8; 8][..], &[0; 19], &[8]].concat();
     assert!(!files_with(&pieces, &[time_mark]).is_empty());
 
+    for archive in ["archive", "former"] {
+        make_private(&home.join(archive));
+    }
     let former = format!("file://{}/former", home.display());
     let (code, _, warnings) = outcome(&mut command(home, &["archive", "check", &former]));
     assert!(code == 0 && warnings.contains("has moved"), "{code}: {warnings}");
@@ -120,7 +127,7 @@ pub async fn compressed_archive(commit: &str) {
     run(home, &format!("archive check {url} --expect-entries --checkpoint last.checkpoint"));
     let places = "--data-dir data --key-dir keys";
     run(home, &format!("restore {url} {places} --trust-checkpoint last.checkpoint"));
-    let ledger = Opened::compared(home, &with_archive(home), 6).await;
+    let ledger = Opened::compared(home, &with_archive(home), level(commit, 6)).await;
     ledger.run("put today 1 --wait archived");
     ledger.stop().await;
 }
@@ -132,7 +139,7 @@ pub async fn due_sweep(commit: &str) {
     let length = |name: &str| fs::metadata(home.join(name)).unwrap().len();
     let pieces = files_in(&home.join("archive/log/0000000000"));
     let archived: u64 = pieces.iter().map(|piece| fs::metadata(piece).unwrap().len()).sum();
-    assert_eq!(magic(home), "SCRMANI6");
+    assert_eq!(magic(home), format!("SCRMANI{}", level(commit, 6)));
     assert!(begins_with(home, FIRST_PIECE, "SCRCRYP1"));
     assert!(archived < length(FIRST_SEGMENT) / 2, "only packed pieces are that short");
     assert!(has_key_hash(home));

@@ -10,7 +10,10 @@ use serde_json::{Value, json};
 
 use super::from_level_4::{Opened, assert_keeps, check_files, run, stored};
 use super::from_level_6::compare_outputs;
-use super::{bucket, compare_entries, magic, options, text, unpack, with_archive};
+use super::{
+    RELEASE_0_1_6, bucket, compare_entries, is_before, level, magic, make_private, options, text,
+    unpack, with_archive,
+};
 use crate::erasure_support::files_with;
 use crate::processes::{command, outcome};
 use crate::test_cluster::{eventually, free_address};
@@ -36,6 +39,7 @@ pub async fn sign_in(commit: &str) {
     for source in ["data --key-dir keys", "tiles"] {
         run(home, &format!("audit {source} --vkey ledger.vkey --checkpoint last.checkpoint"));
     }
+    make_private(&home.join("archive"));
     run(home, &format!("archive check {} --expect-entries", bucket(home).url()));
     run(home, "import export --data-dir imported/data --key-dir imported/keys");
 
@@ -68,7 +72,14 @@ pub async fn sign_in(commit: &str) {
 pub async fn sources(commit: &str) {
     let top = unpack(commit, &["sourced"]);
     let home = &top.path().join("sourced");
-    for field in ["pieces", "skipped", "skipped_events", "known", "shares_with", "repeats"] {
+    // 0.1.6 holds a changed file back, and finds overlaps only in logs.
+    let (own_field, absent_source) = match is_before(commit, RELEASE_0_1_6) {
+        true => (Some("repeats"), "shared"),
+        false => (None, "changed"),
+    };
+    for field in
+        ["pieces", "skipped", "skipped_events", "known", "shares_with"].into_iter().chain(own_field)
+    {
         let wanted = format!("\"{field}\":").into_bytes();
         assert!(!files_with(&home.join("data/log"), &[wanted]).is_empty(), "{field}");
     }
@@ -88,6 +99,7 @@ pub async fn sources(commit: &str) {
         ("rotated", "--lines", "log", "today\n", None),
         ("late", "--from-end", "log", "today\n", None),
         ("changed", "--lines", "log", "today\n", Some("cut")),
+        ("shared", "--lines", "1.txt", "today\n", None),
         ("cut", "--lines", "log", "today\n", Some("cut")),
         ("split", "--lines", "log", "today\n", Some("split_line")),
         ("missing", "--lines", "log", "today\n", Some("missing")),
@@ -100,6 +112,9 @@ pub async fn sources(commit: &str) {
         ),
         ("lists", "--row-key none", "1.json", r#"{"Records":[{"id":"today"}]}"#, None),
     ] {
+        if name == absent_source {
+            continue;
+        }
         let stream = format!("audit/{name}");
         let send = format!("append {stream} logs/{name}/ --source {name} {flags}");
         let released = count_versions(&ledger.node, &stream);
@@ -165,14 +180,14 @@ pub async fn forwarder(commit: &str) {
 pub async fn signed_results_and_order(commit: &str) {
     let top = unpack(commit, &["forgotten", "cluster/node-3"]);
     let home = &top.path().join("forgotten");
-    check_files(home, 5, &[("search", 2), ("conclusive", 2), ("erased", 0)]).await;
+    check_files(home, level(commit, 5), &[("search", 2), ("conclusive", 2), ("erased", 0)]).await;
     run(home, "verify conclusive.evidence --policy policy --conclusive");
     assert_same_verdict(home, "value");
     assert_same_verdict(home, "order");
     assert_same_verdict(&top.path().join("cluster/node-3"), "voters");
 
     // Today's command finishes the release's order, once its hold has ended.
-    let ledger = Opened::compared(home, &options(home), 5).await;
+    let ledger = Opened::compared(home, &options(home), level(commit, 5)).await;
     compare_outputs(&ledger, home);
     ledger.order(json!({"action": "end", "basis": stored::<u64>(home, "hold")})).await;
     ledger.run("forget T-17 --prefix customers/1/ --yes");
