@@ -144,10 +144,6 @@ fn repetition_appends_only_new_lines() {
         );
         assert_eq!(stored(&node.url, "s").len(), count);
     }
-    // A name that an earlier release has made says when.
-    let old = "scribe append u <log --idempotency-key resume-1700000000-0123456789abcdef";
-    expect(&node, 1, "began at 2023-11-14", old);
-    assert!(stored(&node.url, "u").is_empty());
 }
 
 #[test]

@@ -18,8 +18,6 @@ use crate::codec::Hex;
 const NAME_LENGTH_MAX: usize = 200;
 /// The ledger's 24 hours, less a margin for clocks and for the way to the first batch.
 const REPEATABLE_FOR: Duration = Duration::from_secs(24 * 60 * 60 - 5 * 60);
-/// A name that a release up to 0.1.5 has made for an interrupted run is this, the second of its making, `-`, and 16 random digits.
-const OWN_NAME_START: &str = "resume-";
 
 /// Stored for each name that a user has given. It has no hash of an event.
 #[derive(Serialize, Deserialize)]
@@ -59,15 +57,9 @@ impl RunName {
         self.text.is_some()
     }
 
-    /// When the command has made this name, in seconds since 1970.
-    fn made_at(&self) -> Option<u64> {
-        let (second, random) = self.text.as_ref()?.strip_prefix(OWN_NAME_START)?.split_once('-')?;
-        second.parse().ok().filter(|_| random.len() == 16)
-    }
-
     /// Each batch costs a round trip. But a user's name must repeat the batches of earlier versions.
     pub(super) fn events_max(&self) -> usize {
-        let is_short = self.made_at().is_none() && (self.is_given() || self.is_proved);
+        let is_short = self.is_given() || self.is_proved;
         if is_short { RECEIPTS_MAX } else { 4 * RECEIPTS_MAX }
     }
 
@@ -76,9 +68,9 @@ impl RunName {
         self.text.as_ref().map(|name| format!("{name}/{number}"))
     }
 
-    /// The key of the record, for a name that does not say its own age.
+    /// The key of the record, if the run has a name.
     fn record_key(&self, stream: &[u8]) -> Option<String> {
-        let name = self.text.as_ref().filter(|_| self.made_at().is_none())?;
+        let name = self.text.as_ref()?;
         let hash = Sha256::new_with_prefix(name).chain_update(" ").chain_update(stream).finalize();
         Some(format!("{PREFIX}.runs/{}", Hex(&hash[..16])))
     }
@@ -91,29 +83,24 @@ impl RunName {
         stream: &[u8],
         first_event: &[u8],
     ) -> Result<(), Failure> {
-        let is_late = |began: Duration| now().saturating_sub(began) > REPEATABLE_FOR;
-        let mut began = self.made_at().map(Duration::from_secs);
-        if let Some(key) = self.record_key(stream) {
-            let found = match client.get(key).send().await {
-                Ok(found) => found,
-                Err(error) if error.code() == Some(ErrorCode::Erased) => None,
-                Err(error) if error.code() == Some(ErrorCode::Forbidden) => return Ok(()),
-                Err(error) => return Err(Failure::from(error).hint("nothing was written")),
-            };
-            let Some(found) = found else { return Ok(()) };
-            self.recorded_index = serde_json::from_slice(&found.bytes)
-                .ok()
-                .map(|record: RunRecord| record.first_index);
-            let recorded = Duration::from_millis(found.head.timestamp_ms);
-            // A name may serve for another input each day.
-            if let Some(index) = self.recorded_index.filter(|_| is_late(recorded)) {
-                let receipt = client.receipt(stream).index(index).send().await?;
-                began = Commitment::of(receipt)
-                    .is_none_or(|first| first.is_of(first_event))
-                    .then_some(recorded);
-            }
+        let Some(key) = self.record_key(stream) else { return Ok(()) };
+        let found = match client.get(key).send().await {
+            Ok(found) => found,
+            Err(error) if error.code() == Some(ErrorCode::Erased) => None,
+            Err(error) if error.code() == Some(ErrorCode::Forbidden) => return Ok(()),
+            Err(error) => return Err(Failure::from(error).hint("nothing was written")),
+        };
+        let Some(found) = found else { return Ok(()) };
+        self.recorded_index =
+            serde_json::from_slice(&found.bytes).ok().map(|record: RunRecord| record.first_index);
+        let began = Duration::from_millis(found.head.timestamp_ms);
+        let is_late = now().saturating_sub(began) > REPEATABLE_FOR;
+        let Some(index) = self.recorded_index.filter(|_| is_late) else { return Ok(()) };
+        // A name may serve for another input each day.
+        let receipt = client.receipt(stream).index(index).send().await?;
+        if Commitment::of(receipt).is_some_and(|first| !first.is_of(first_event)) {
+            return Ok(());
         }
-        let Some(began) = began.filter(|began| is_late(*began)) else { return Ok(()) };
         Err(Failure::user(format!(
             "--idempotency-key lasts 24 hours, found that the run `{self}` began at {}; it would append its events again, so nothing was written",
             show_time(began.as_millis() as u64)
