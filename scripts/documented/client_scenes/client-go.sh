@@ -2,6 +2,7 @@
 # The first block of the Go client's README is a program. Each other block becomes a function of a second one.
 scribe serve
 scribe index add audit/shop user.name --time at
+scribe describe audit/shop --time at --who user.name --what did
 scribe put customers/1042/name Eve
 scribe put audit/web '{"user":{"id":"u-1042"}}'
 mkdir try && cd try || exit
@@ -28,6 +29,7 @@ found, err := ledger.Get(ctx, "invoice/42"); check(err)'
 go run . | tee printed
 @prints '1 [unproved]'
 grep -F '1 committed' printed
+grep '^audit/shop 1 1 ' printed
 grep -F '[{refund 1}]' printed
 scribe verify march.evidence --vkey ledger.trust --conclusive=false
 scribe verify refunds.evidence --vkey ledger.trust

@@ -8,6 +8,7 @@
 @save verifyReceipt offline.mjs
 @save-all js blocks
 scribe index add audit/shop user.name --time at
+scribe describe audit/shop --time at --who user.name --what did
 scribe put customers/1042/name Eve
 scribe put audit/web '{"user":{"id":"u-1042"}}'
 {
@@ -21,6 +22,7 @@ node readme.mjs "$(cat ledger.vkey)" | tee printed
 @prints 'paged 1 verified true forgot 2'
 grep '^100 EUR [0-9]* 20' printed
 grep -F "1 [ 'unproved' ]" printed
+grep '^audit/shop 1 1 ' printed
 grep -F 'watched invoice/42 100 EUR' printed
 grep -F '1 values would be erased' printed
 scribe verify march.evidence --vkey ledger.vkey --conclusive=false

@@ -50,6 +50,11 @@ class Load(threading.Thread):
         return f"{len(wanted)} were acknowledged, {len(found)} are there; these differ: {sorted({*wanted} ^ {*found})[:4]}"
 
 
+def rotate_key(node: Node, binary: Binary) -> None:
+    node.ask(binary, "cluster", "rotate-key")
+    node.ask(binary, "policy", "sign", "--owner-key", "../seeds/owner.key", "--yes")
+
+
 def lead(trial: Trial, nodes: list[Node], leader: Node, stage: str) -> None:
     """Under this leader each node must take each kind of write, and sign what the old policy demands."""
     number = nodes.index(leader) + 1
@@ -85,7 +90,8 @@ def compare(trial: Trial, work: Path) -> None:
     nodes = start_cluster(old, work)
     fill(nodes[0], "first")
     nodes[0].publish()
-    (work / "vkey").write_text(nodes[0].ask(old, "cluster", "rotate-key"))
+    (work / "vkey").write_text(nodes[0].ask(old, "vkey"))
+    rotate_key(nodes[0], old)
     (work / "first.checkpoint").write_bytes(nodes[0].publish())
     (work / "policy").write_text(nodes[0].ask(old, "policy", "show"))
     retries = Retries(trial, nodes)
@@ -111,6 +117,7 @@ def compare(trial: Trial, work: Path) -> None:
                         read_at_now(trial, nodes, f"{count} {direction}, {leader.directory.name} leads")
                 if count == 2:
                     seal(nodes[0], direction)
+                    rotate_key(nodes[0], binary)
     finally:
         load.ending.set()
         load.join()

@@ -67,11 +67,10 @@ def compare(trial: Trial, work: Path) -> None:
     for node in nodes:
         wait_for_checkpoint(node, size)
     (work / "policy").write_text(back.ask(old, "policy", "show"))
-    # The release does not know the rules of a new node's query.
-    for node, voters in ((nodes[0], {1, 2}), (back, {1, 2, 3})):
+    for node in (nodes[0], back):
         file = work / f"{node.directory.name}.evidence"
         node.ask(node.binary, "query", "audit/", "user=ann", "--out", str(file), "--policy", "../policy")
-        trial.expect(f"columns: the voters sign the result of {node.directory.name}", signers(file), voters)
+        trial.expect(f"columns: the voters sign the result of {node.directory.name}", signers(file), {1, 2, 3})
 
     back.stop()
     back.start(new)

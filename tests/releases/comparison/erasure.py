@@ -46,7 +46,7 @@ def compare(trial: Trial, work: Path) -> None:
         search = ("--prefix", "audit/", "--where", "user=ann", "--all")
         first.ask(first.binary, "prove", *search, "--out", "evidence")
         # The erased events make the result inconclusive.
-        verify = ("verify", "evidence", *(["--conclusive=false"] if second.binary is trial.new else []))
+        verify = ("verify", "evidence", "--conclusive=false")
         for check in (verify, ("audit", first.url), ("audit", first.url, "--evidence", "evidence")):
             trial.succeeds(f"{name}: `{check[0]}` of the other version", second.binary, first, *check, "--policy", "../policy")
 

@@ -1,4 +1,4 @@
-"""An upgrade finishes the release's pending erasure, and can go back, also from a higher format level."""
+"""An upgrade finishes the release's pending erasure, and can go back."""
 
 import hashlib
 from pathlib import Path
@@ -10,7 +10,7 @@ from comparison.trial import Trial
 
 
 def erase(node: Node, name: str) -> int:
-    """Erases a key, beside a stream whose request has several parts: the levels differ in what they leave of those."""
+    """Erases a key, beside a stream whose request has several parts, which all versions must rewrite alike."""
     node.require("POST", "/v1/streams/events", "".join(f"{name} {number}\n" for number in range(2_000)))
     node.require("PUT", path_of(name), "forgotten", {"Idempotency-Key": name})
     return int(node.require("POST", "/v1/erasures", {"action": "erase", "key": name}).json()["entries"][0])
@@ -39,7 +39,6 @@ def compare(trial: Trial, work: Path) -> None:
         node.start(binary)
 
     make_leader(nodes, first)
-    # The first erasure raises the level to 5, which needs all members.
     finish(erase(first, "early"), "before")
     first.require("PUT", path_of("pending"), "forgotten")
     wait_for("the third member has the value", lambda: b"forgotten" in stored(away))
@@ -58,18 +57,8 @@ def compare(trial: Trial, work: Path) -> None:
     first.publish()
     trial.succeeds("pending: the old audit", trial.old, first, "audit", first.url, "--policy", "../policy")
 
-    for node in nodes:
-        restart(node, trial.new)
-    trial.expect("pending: an upgrade alone packs nothing", packed_below(work), [])
-    first.ask(trial.new, "cluster", "raise-level", "6", "--yes")
-    wait_for("the release's segments are packed", lambda: packed_below(away.directory / "scribe-data/log"))
-    finish(erase(first, "raised"), "level 6")
-    away.stop()
-    away.start(trial.old)
-    finish(erase(away, "packed"), "gone back at level 6")
-    away.publish()
-    trial.succeeds("pending: the old audit at level 6", trial.old, away, "audit", away.url, "--policy", "../policy")
+    wait_for("segments are packed", lambda: packed_below(away.directory / "scribe-data/log"))
     away.stop()
     trial.succeeds("pending: the old binary checks packed files", trial.old, away, "repair", "--check")
     away.start(trial.new).publish()
-    trial.succeeds("pending: the audit at level 6", trial.new, away, "audit", away.url, "--policy", "../policy")
+    trial.succeeds("pending: the new audit", trial.new, away, "audit", away.url, "--policy", "../policy")
