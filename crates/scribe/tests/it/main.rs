@@ -33,6 +33,7 @@ mod cli_forget_mistakes;
 mod cli_forget_names;
 mod cli_help;
 mod cli_history;
+mod cli_holds;
 mod cli_import_again;
 mod cli_log;
 mod cli_loss;
