@@ -169,9 +169,11 @@ pub enum Refusal {
     NotSigned,
     /// 404: the witness does not follow this ledger.
     UnknownOrigin,
-    /// 409 without a size: the witness cosigned *another root hash* at this very size.
+    /// 409 without a size: the witness cosigned *another root hash* at this very size. Witnesses of tlog-witness v1.0.0
+    /// answer so; since v1.1.0, the answer is 422.
     OtherRoot,
-    /// 422: the proof does not lead from what the witness cosigned to this checkpoint.
+    /// 422: the witness cosigned another root hash at this size, or the proof does not lead from what it cosigned to
+    /// this checkpoint.
     Inconsistent,
     /// 413, 429 and 5xx: the witness cannot answer now.
     Busy {
@@ -216,7 +218,7 @@ impl core::fmt::Display for Refusal {
                 f.write_str("it cosigned another root hash at this tree size (409)")
             }
             Refusal::Inconsistent => f.write_str(
-                "the proof does not lead from the checkpoint it cosigned last to this one (422)",
+                "the checkpoint is not consistent with the one that it cosigned last (422)",
             ),
             Refusal::Busy { status } => write!(f, "it cannot answer now ({status})"),
             Refusal::Other { status } => write!(f, "it answered with status {status}"),

@@ -57,8 +57,8 @@ async fn every_answer_matches_the_specification() {
         assert_eq!(reply.header("content-type"), Some("text/x.tlog.size"));
         assert_eq!(reply.header("content-length"), Some("2"));
     }
-    // 409 without a size: another root of the same size.
-    refused(&witness.post(log.request(5, 5, 1).as_bytes()).await, 409, "was cosigned at size 5");
+    // 422: another root of the same size.
+    refused(&witness.post(log.request(5, 5, 1).as_bytes()).await, 422, "was cosigned at size 5");
     // 422: a divergent history, a needless proof, a missing proof.
     refused(&witness.post(log.request(5, 9, 1).as_bytes()).await, 422, "is not proved");
     let honest = log.request(5, 9, 0);

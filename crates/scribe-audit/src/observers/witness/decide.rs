@@ -2,15 +2,15 @@
 //!
 //! The specification gives the order of the checks: unknown log (404), no signature of the log (403), sizes in the
 //! wrong order (400), another old size than the last cosigned one (409 with that size), another root at the same size
-//! (409), a proof that does not hold (422).
+//! (422), a proof that does not hold (422).
 
 use scribe_proof::ProofError;
-use scribe_proof::checkpoint::SignedCheckpoint;
+use scribe_proof::checkpoint::{CheckpointError, SignedCheckpoint};
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 use scribe_proof::note::{Note, Signature};
 use scribe_proof::signer_list::SignerList;
-use scribe_proof::witness::AddCheckpoint;
+use scribe_proof::witness::{AddCheckpoint, WitnessError};
 use scribe_proof::{PolicyReport, Trust as _, consistency, empty_root};
 
 use super::logs::FollowedLog;
@@ -66,7 +66,10 @@ pub enum Refused {
         /// Last cosigned size.
         size: TreeSize,
     },
-    /// 409: another root hash was cosigned at this size.
+    /// 422: the checkpoint has no entries, but another root hash than the empty tree. Its signature was not checked.
+    #[error("{0}")]
+    EmptyRoot(CheckpointError),
+    /// 422: another root hash was cosigned at this size.
     #[error("root hash {root} was cosigned at size {size}, the checkpoint has {found}")]
     OtherRoot {
         /// Size of both.
@@ -93,8 +96,8 @@ impl Refused {
             Self::Malformed(_) | Self::OldBeyond { .. } => 400,
             Self::NotSigned(_) => 403,
             Self::UnknownOrigin { .. } => 404,
-            Self::Conflict { .. } | Self::OtherRoot { .. } => 409,
-            Self::Inconsistent { .. } => 422,
+            Self::Conflict { .. } => 409,
+            Self::EmptyRoot(_) | Self::OtherRoot { .. } | Self::Inconsistent { .. } => 422,
         }
     }
 
@@ -183,9 +186,14 @@ pub(crate) fn decide(
 /// Reads a request.
 ///
 /// # Errors
-/// [`Refused::Malformed`].
+/// [`Refused::Malformed`] or [`Refused::EmptyRoot`].
 pub(crate) fn read(body: &[u8]) -> Result<AddCheckpoint, Refused> {
-    AddCheckpoint::parse(body).map_err(|error| Refused::Malformed(error.to_string()))
+    AddCheckpoint::parse(body).map_err(|error| match error {
+        WitnessError::Checkpoint(error @ CheckpointError::EmptyRoot { .. }) => {
+            Refused::EmptyRoot(error)
+        }
+        _ => Refused::Malformed(error.to_string()),
+    })
 }
 
 #[cfg(test)]

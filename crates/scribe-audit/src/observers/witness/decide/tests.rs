@@ -161,11 +161,20 @@ fn another_old_size_is_409_with_the_last_size() {
 }
 
 #[test]
-fn another_root_at_the_same_size_is_409() {
+fn another_root_at_the_same_size_is_422() {
     let refused = decide(Some(&head(5, 0)), &request(5, 5, 1), NOW_S).unwrap_err();
     assert!(matches!(refused, Refused::OtherRoot { .. }), "{refused:?}");
-    assert_eq!(refused.status(), 409);
+    assert_eq!(refused.status(), 422);
     assert!(refused.is_fork());
+}
+
+#[test]
+fn empty_tree_with_another_root_is_422() {
+    let body = request(0, 5, 0).to_text().unwrap().replacen("\n5\n", "\n0\n", 1);
+    let refused = read(body.as_bytes()).unwrap_err();
+    assert_eq!(refused.status(), 422, "{refused}");
+    // Anyone can send this, because no signature was checked.
+    assert!(!refused.is_fork());
 }
 
 #[test]
