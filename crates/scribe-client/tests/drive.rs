@@ -128,10 +128,14 @@ fn connect(call: &Call) -> VerifyingClient {
         builder = builder.token(token.parse().expect("a token"));
     }
     let client = builder.build().expect("a URL");
-    let key = VerifierKey::parse(&call.vkey).expect("a key");
+    let policy = match call.policy.as_str() {
+        "" => Policy::from_key(VerifierKey::parse(&call.vkey).expect("a key")),
+        text => Policy::parse(text),
+    };
+    let policy = policy.expect("a policy");
     let made = match &call.pin {
-        Some(path) => VerifyingClient::with_key(client, key, FilePin::new(path)),
-        None => VerifyingClient::with_key(client, key, MemoryPin::default()),
+        Some(path) => VerifyingClient::new(client, policy, FilePin::new(path)),
+        None => VerifyingClient::new(client, policy, MemoryPin::default()),
     };
     made.expect("a pin")
 }

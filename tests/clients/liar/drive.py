@@ -114,7 +114,8 @@ def main() -> None:
         call = json.loads(line)
         result: Json = {"entries": []}
         if call["call"] == "connect":
-            ledger = scribe.connect(call["url"], vkey=call["vkey"], pin=call.get("pin"), token=call.get("token"), deadline=0)
+            trust = {"policy": call["policy"]} if "policy" in call else {"vkey": call["vkey"]}
+            ledger = scribe.connect(call["url"], **trust, pin=call.get("pin"), token=call.get("token"), deadline=0)
         try:
             for entry in run(ledger, call, result):
                 if isinstance(entry, scribe.ScribeError):

@@ -137,7 +137,10 @@ def main() -> None:
         result: Json = {"unsupported": True}
         if call["call"] == "connect":
             # Commands share nothing but the pin.
-            flags = ["--proved", "--vkey", call["vkey"], "--pin", call.get("pin", f"pin-{number}"), "--output=json"]
+            if "policy" in call:
+                Path("trusted.policy").write_text(call["policy"])
+            trust = ["--policy", "trusted.policy"] if "policy" in call else ["--vkey", call["vkey"]]
+            flags = ["--proved", *trust, "--pin", call.get("pin", f"pin-{number}"), "--output=json"]
             variables, result = {"SCRIBE_SERVER": call["url"], "SCRIBE_TOKEN": call.get("token", "")}, {}
         elif call["call"] == "signed_result":
             result = signed_result(scribe, call, variables)

@@ -20,7 +20,7 @@ import (
 
 type call struct {
 	Call, URL, VKey, Key, Prefix, By string
-	Pin, Token, Path                 string
+	Pin, Token, Path, Policy         string
 	Value                            *string
 	Index, At                        *uint64
 	From                             uint64
@@ -306,7 +306,11 @@ func main() {
 			return
 		}
 		if err == nil && c.Call == "connect" {
-			ledger, err = scribe.Connect(c.URL, scribe.VKey(c.VKey), scribe.Pin(c.Pin), scribe.Token(c.Token), scribe.Deadline(0))
+			trust := scribe.VKey(c.VKey)
+			if c.Policy != "" {
+				trust = scribe.Policy(c.Policy)
+			}
+			ledger, err = scribe.Connect(c.URL, trust, scribe.Pin(c.Pin), scribe.Token(c.Token), scribe.Deadline(0))
 		}
 		if err != nil {
 			log.Fatal(err)

@@ -14,7 +14,7 @@ async function* run(call, result) {
   switch (call.call) {
     case 'connect':
       ledger?.close();
-      ledger = await connect(call.url, { vkey: call.vkey, pin: call.pin, token: call.token, deadlineMs: 0 });
+      ledger = await connect(call.url, { vkey: call.vkey, policy: call.policy, pin: call.pin, token: call.token, deadlineMs: 0 });
       return;
     case 'get':
       return yield ledger.get(key, { index, at: call.time_ms ? new Date(call.time_ms) : at });
