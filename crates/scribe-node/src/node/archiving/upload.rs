@@ -42,9 +42,10 @@ const NOTE_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after a gap could not be filled. Each attempt lists the whole archive. After a failed read of the own log, the
 /// pauses begin shorter: a repair or another leader may soon end that failure.
 const GAP_PAUSE: Duration = Duration::from_secs(10 * 60);
-/// After a failed upload, the leader lists the whole archive again, but not more often than this.
+/// After a failed upload, the leader lists the whole archive again, but not more often than this. It lists the newest
+/// segments at least this often, because it calls new entries archived until it notices a lost object.
 const LIST_INTERVAL: Duration = Duration::from_secs(60 * 60);
-/// The leader lists the newest segments once in this many archive intervals, to find objects that the store has lost.
+/// With a short archive interval, the leader lists the newest segments sooner: once in this many intervals.
 const INTERVALS_PER_LIST: u32 = 360;
 /// How long a new ledger may take to record its archive.
 const RECORD_WAIT: Duration = Duration::from_secs(3);
@@ -324,7 +325,8 @@ async fn append(
     // When the budget for pieces that clients wait for is whole again.
     let mut refilled_at = Instant::now();
     let (mut marked, mut mark_from) = (FormatLevel::BASE, Instant::now());
-    let list_interval = interval.max(HURRY_INTERVAL).saturating_mul(INTERVALS_PER_LIST);
+    let list_interval =
+        interval.max(HURRY_INTERVAL).saturating_mul(INTERVALS_PER_LIST).min(LIST_INTERVAL);
     let mut listed_at = Instant::now();
     let mut listed_segment = uploader.archived().place.segment;
     loop {
@@ -442,5 +444,51 @@ async fn follow(
             () = tokio::time::sleep(again) => {}
             () = archive.asked.notified() => {}
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::archive::progress::ArchiveOptions;
+    use crate::node::{Node, NodeOptions};
+    use crate::world::World;
+    use crate::world::background::Background;
+
+    /// The node has its own runtime, so that only the uploader sees the hours pass.
+    #[test]
+    fn lost_object_is_noticed_within_an_hour_at_any_interval() {
+        let (home, runtime) =
+            (tempfile::tempdir().unwrap(), tokio::runtime::Runtime::new().unwrap());
+        let options = NodeOptions { disk_reserve_bytes: 0, ..NodeOptions::in_directory(&home) };
+        let node = runtime.block_on(Node::start(options)).unwrap();
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        let paused = builder.enable_time().start_paused(true).build().unwrap();
+        for interval_ms in [60_000, 86_400_000] {
+            let noticed = paused.block_on(time_to_notice_a_loss(&node.base().store, interval_ms));
+            assert!(noticed <= Duration::from_secs(60 * 60), "{interval_ms} ms: {noticed:?}");
+        }
+        runtime.block_on(node.shutdown());
+    }
+
+    async fn time_to_notice_a_loss(store: &Store, interval_ms: u64) -> Duration {
+        let directory = tempfile::tempdir().unwrap();
+        let url = format!("file://{}", directory.path().display());
+        let bucket = Bucket::open(&url, None, &World::real()).unwrap();
+        let options =
+            ArchiveOptions { bucket, interval_ms, keep_bytes: None, tiles: None, first: false };
+        let archive = Arc::new(Archive::new(options, Arc::new(Background::start().unwrap())));
+        let lose = async {
+            archive.wait(store.applied_size(), Duration::from_secs(60)).await.unwrap();
+            // The first listing must not be what finds the loss.
+            tokio::time::sleep(Duration::from_secs(60)).await;
+            let first = Place { segment: 0, offset: 0 }.name();
+            std::fs::remove_file(directory.path().join(first)).unwrap();
+            Instant::now()
+        };
+        let (led, lost_at) =
+            tokio::join!(lead(Arc::clone(&archive), store.clone(), Arc::default()), lose);
+        assert!(matches!(led, Err(UploadError::Lost { .. })) && archive.has_gap(), "{led:?}");
+        lost_at.elapsed()
     }
 }
