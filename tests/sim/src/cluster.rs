@@ -337,6 +337,8 @@ impl Cluster {
         let excused = disturbed.is_some_and(|until| until.is_none_or(|until| now <= until))
             || reason.contains("simulated ")
             || machine.damaged.load(Relaxed)
+            // A founder whose log is still empty needs the store.
+            || reason.contains("cannot create a new ledger without reading its archive")
             // The node did not get in, or was removed.
             || !machine.is_member();
         if !excused {

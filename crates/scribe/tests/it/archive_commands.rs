@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -75,6 +76,66 @@ async fn check_and_restore_take_no_absence_for_health() {
     std::fs::rename(home.path().join("ledger"), directory.join("ledger")).unwrap();
     assert_eq!(check(&["--expect-entries"]).0, 3);
     assert_eq!(run(home.path(), &["restore", &url, "--data-dir", "nothing"]).0, 1);
+}
+
+/// The words of the command that a hint prints in backticks.
+fn hinted<'a>(said: &'a str, start: &str) -> Vec<&'a str> {
+    said.split('`').find(|part| part.starts_with(start)).expect(said).split(' ').collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn check_fails_while_other_users_can_read_the_values() {
+    let (home, directory, _ledger) = archive_in_directory().await;
+    let (home, url) = (home.path(), url_of(&directory));
+    let expose = |archive: &str| {
+        let mode = std::fs::Permissions::from_mode(0o755);
+        std::fs::set_permissions(home.join(archive).join("log"), mode).unwrap();
+    };
+    expose("archive");
+    let (code, said) = run(home, &["archive", "check", &url]);
+    assert!(code == 3 && !said.contains("is good"), "{said}");
+    let chmod = hinted(&said, "chmod");
+    assert!(std::process::Command::new(chmod[0]).args(&chmod[1..]).status().unwrap().success());
+    assert_eq!(run(home, &["archive", "check", &url]).0, 0);
+
+    let copy = encrypted_copy(home, &url);
+    expose("encrypted");
+    assert_eq!(run(home, &["archive", "check", &copy, "--archive-key-file", "archive.keys"]).0, 0);
+}
+
+/// Copies an archive to `encrypted`, under the new key file `archive.keys`. Returns the copy's URL.
+fn encrypted_copy(home: &Path, url: &str) -> String {
+    std::fs::create_dir(home.join("encrypted")).unwrap();
+    let copy = url_of(&home.join("encrypted"));
+    assert_eq!(run(home, &["archive", "keygen", "archive.keys"]).0, 0);
+    let (code, said) =
+        run(home, &["archive", "copy", url, &copy, "--archive-key-file", "archive.keys"]);
+    assert_eq!(code, 0, "{said}");
+    copy
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_ledger_is_rejected_beside_an_old_archive_with_the_command_that_restores_it() {
+    let (home, directory, _ledger) = archive_in_directory().await;
+    let (home, url) = (home.path(), url_of(&directory));
+    let copy = encrypted_copy(home, &url);
+    let serve =
+        "serve --stop-with-stdin --http-addr 127.0.0.1:0 --data-dir new/data --key-dir new/keys";
+    for line in [
+        format!("{serve} --archive {url}"),
+        format!("{serve} --archive {url} --archive-key-file archive.keys"),
+        format!("{serve} --archive {copy}"),
+        format!("{serve} --archive {copy} --archive-key-file archive.keys"),
+        format!("cluster up --any-port --data-dir new -- --archive {url}"),
+    ] {
+        let (code, said) = run(home, &Vec::from_iter(line.split(' ')));
+        assert!(code == 1 && said.contains("another ledger"), "{line}: {said}");
+        assert!(!home.join("new").exists(), "{line}");
+        let said = said.replace("FILE", "archive.keys");
+        let (code, said) = run(home, &hinted(&said, "scribe restore")[1..]);
+        assert!(code == 0 && said.contains("restored"), "{line}: {said}");
+        std::fs::remove_dir_all(home.join("new")).unwrap();
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -236,7 +236,10 @@ async fn leaked_token_is_revoked_by_its_own_text() {
     let left = ok(&mut access(&node, "list"));
     assert!(left.contains("never expires") && !left.contains(id), "{left}");
     let (code, _, said) = revoke(leaked.trim());
-    assert!(code == 1 && !said.contains(leaked.trim()), "{said}");
+    assert!(code == 0 && said.contains("already revoked"), "{said}");
+    let unknown = scribe_client::Token::from_random(&[1; 64]).unwrap();
+    let (code, _, said) = revoke(unknown.reveal());
+    assert!(code == 1 && !said.contains(unknown.reveal()), "{said}");
 }
 
 #[tokio::test]

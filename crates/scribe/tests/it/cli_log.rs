@@ -3,7 +3,7 @@
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::{Child, ChildStderr, Stdio};
 
-use crate::processes::{command, get, signal};
+use crate::processes::{command, get, ok, signal};
 
 /// Starts a node; its process, its URL and its stderr.
 fn start(dir: &std::path::Path, log: &str) -> (Child, String, BufReader<ChildStderr>) {
@@ -65,7 +65,8 @@ fn operator_socket_exists_when_the_node_announces_itself() {
 #[test]
 fn json_log_lines_of_a_duty_name_it_and_keep_their_fields() {
     let dir = tempfile::tempdir().unwrap();
-    // The archive's place is a file, so each upload fails.
+    // The archive's place is a file, so each upload fails. Only a ledger that already exists starts with it.
+    ok(&mut command(dir.path(), &["serve", "--http-addr", "127.0.0.1:0", "--stop-with-stdin"]));
     std::fs::write(dir.path().join("archive"), "").unwrap();
     let archive = format!("file://{}/archive", dir.path().display());
     let flags = ["serve", "--http-addr", "127.0.0.1:0", "--log", "warn", "--log-format", "json"];

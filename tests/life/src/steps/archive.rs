@@ -1,5 +1,8 @@
 //! Steps of the archive, and the faults of its store.
 
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
 use scribe_oracle::{Chronicle, Rule};
 use serde_json::Value;
 
@@ -115,7 +118,15 @@ impl Life<'_> {
 
     fn check_archive(&mut self, n: usize) -> Done<Ran> {
         let strict = if self.setup.is_recent { " --expect-entries" } else { "" };
-        self.run(n, &format!("archive check {} --output json{strict}", self.store.url()))
+        let url = self.store.url();
+        // A release lets everyone enter `log/`. Until a newer node has started, the operator corrects that.
+        if let Some(directory) =
+            url.strip_prefix("file://").filter(|_| self.past.contains(&State::Upgraded))
+        {
+            let _ =
+                fs::set_permissions(format!("{directory}/log"), fs::Permissions::from_mode(0o750));
+        }
+        self.run(n, &format!("archive check {url} --output json{strict}"))
     }
 }
 

@@ -95,7 +95,8 @@ impl Life<'_> {
     pub fn order(&mut self, line: &str) -> Done<(Ran, bool)> {
         let (n, line) = (self.any_running(), format!("{line} --output json"));
         let ran = self.run(n, &format!("{line} {SOCKET}"))?;
-        if ran.ok {
+        // Without its store, a hold takes effect all the same.
+        if ran.ok || ran.said.contains("is in force, but is not archived yet") {
             return Ok((ran, true));
         }
         if ran.said.contains("start or remove it") && self.is(State::DiskLost) {

@@ -191,7 +191,10 @@ async fn archive_of_another_ledger_is_left_alone() {
     let store = store();
     let other = Owner { origin: "example.com/other".to_owned(), cluster_id: [9; 16] };
     Bucket::in_store(Arc::clone(&store)).claim(&other, FormatLevel::BASE).await.unwrap();
-    let ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
+    // Only a ledger that already exists starts there.
+    let mut ledger = TestLedger::start().await;
+    ledger.options.archive = archive(&store);
+    ledger.restart().await;
     ledger.put("key", "value").await;
     eventually("the node says why", async || {
         let status = ledger.node.components().archiving.archive_status().unwrap();

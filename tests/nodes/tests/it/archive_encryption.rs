@@ -251,8 +251,10 @@ async fn emptied_place_of_another_ledger_is_used_and_a_lost_old_key_is_reported(
     let other = TestLedger::start_with(|options| options.archive = encrypted(&store, &[1])).await;
     archive_all(&other.node).await;
     other.node.shutdown().await;
-    let mut ledger =
-        TestLedger::start_with(|options| options.archive = encrypted(&store, &[1])).await;
+    // Only a ledger that already exists starts there.
+    let mut ledger = TestLedger::start().await;
+    ledger.options.archive = encrypted(&store, &[1]);
+    ledger.restart().await;
     let says = async |node: &Node, text: &str| {
         let problem =
             || node.components().archiving.archive_status().unwrap().problem.unwrap_or_default();

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use object_store::ObjectStoreExt as _;
-use scribe_node::node::options::{FollowOptions, NodeOptions};
+use scribe_client::wire::{AccessChange, AccessRequest, Public};
+use scribe_node::node::options::{FollowOptions, NodeOptions, StartError};
 use scribe_node::node::repair::{Repair, Trusted, new_keys, repair, trust_checkpoint};
 use scribe_node::node::restore::{Until, follow};
 use scribe_node::node::{Change, Node};
@@ -53,6 +54,73 @@ async fn evicting() -> (TestLedger, PathBuf, TempDir) {
 fn has_evicted_first(cluster: &TestCluster, id: u64) -> bool {
     let names = files(&cluster.data_dir(id).join("log"));
     names.iter().min().is_some_and(|first| first.ends_with(".evicted"))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_ledger_is_created_without_knowing_that_its_archive_is_free() {
+    let (share, home) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (used, missing) = (share.path(), &share.path().join("missing"));
+    let old = TestLedger::start_with(|options| options.archive = in_directory(used, None)).await;
+    // A leader uploads its last entries when it stops.
+    old.node.shutdown().await;
+    let rejection = async |directory: &Path| {
+        let new = NodeOptions { archive: in_directory(directory, None), ..options(home.path()) };
+        let error = Node::start(new).await.unwrap_err();
+        assert_eq!(std::fs::read_dir(home.path()).unwrap().count(), 0, "{error}");
+        error
+    };
+    assert!(matches!(rejection(missing).await, StartError::NotNow { .. }));
+    assert!(matches!(rejection(used).await, StartError::OtherLedger { origin: Some(_), .. }));
+    std::fs::remove_file(used.join("ledger")).unwrap();
+    assert!(matches!(rejection(used).await, StartError::OtherLedger { origin: None, .. }));
+
+    // As after a crash in the first start, before the log has begun.
+    std::fs::create_dir_all(home.path().join("data/log")).unwrap();
+    let again = NodeOptions { archive: in_directory(used, None), ..options(home.path()) };
+    assert!(matches!(Node::start(again).await, Err(StartError::OtherLedger { .. })));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn founder_needs_its_own_clusters_archive_and_a_joining_member_needs_none() {
+    let (own, other) = (store(), store());
+    archived(&other, 0).await.node.shutdown().await;
+    let unused_keys = tempfile::tempdir().unwrap();
+    let mut cluster = TestCluster::with(1, |options| {
+        options.archive = archive(&own);
+        copy_dir(&options.key_dir, &unused_keys.path().join("keys"));
+    })
+    .await;
+    let node = cluster.node(1);
+    node.components().archiving.wait_archived(node.base().applied_size()).await.unwrap();
+    let missing = unused_keys.path().join("missing");
+    cluster.join_with(1, |options| options.archive = in_directory(&missing, None)).await;
+
+    // The founder as it would start late: with its keys from `cluster init`, and without data.
+    let late = cluster.options_for(unused_keys.path().to_owned(), "127.0.0.1:0");
+    let start = |store| Node::start(NodeOptions { archive: archive(store), ..late.clone() });
+    assert!(matches!(start(&other).await, Err(StartError::OtherLedger { .. })));
+    assert!(!late.data_dir.exists());
+    own.delete(&"ledger".into()).await.unwrap();
+    start(&own).await.unwrap().shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn change_of_access_through_a_follower_returns_once_it_is_archived() {
+    let close = async |node: &Node| {
+        let changes = vec![AccessChange::Ledger { closed: true, public: Public::Nothing }];
+        node.change_access(AccessRequest { if_epoch: 0, changes, keep_open: false }, 0)
+            .await
+            .unwrap()
+    };
+    assert_eq!(close(&TestLedger::start().await.node).await.archived, None);
+
+    let store = store();
+    let cluster = TestCluster::with(3, |options| options.archive = archive(&store)).await;
+    let changed = close(cluster.node(cluster.follower().await)).await;
+    let bucket = Bucket::in_store(store);
+    let owner = bucket.owner().await.unwrap().unwrap();
+    assert!(check(&bucket, &owner, |_, _| {}).await.unwrap().size.get() >= changed.epoch);
+    assert_eq!(changed.archived, Some(true));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
