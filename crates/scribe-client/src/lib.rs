@@ -73,6 +73,7 @@ pub mod limits;
 #[cfg(feature = "metrics")]
 #[doc(hidden)]
 pub mod metric_values;
+#[cfg(feature = "metrics")]
 #[doc(hidden)]
 pub mod metrics;
 #[doc(hidden)]
