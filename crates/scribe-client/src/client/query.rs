@@ -358,10 +358,6 @@ impl QueryPages {
                 "it counts other fields than the first page",
             ),
             (
-                page.as_of_ms > 0,
-                "it has no as_of_ms, so the node uses older rules; upgrade the node",
-            ),
-            (
                 told.as_ref()
                     .is_some_and(|told| self.tree_size.is_none() || *told == self.report.query),
                 "its descriptions, sessions or zone are missing, are invalid, or have changed",

@@ -47,7 +47,6 @@ pub struct QueryPage {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub streams: Option<Vec<StreamDescription>>,
     /// The ledger's time up to which the query covers it. All pages have the same.
-    #[serde(default)]
     pub as_of_ms: u64,
     /// With `zone`: its table of offsets.
     #[serde(default, skip_serializing_if = "Option::is_none")]

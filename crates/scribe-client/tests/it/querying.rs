@@ -38,6 +38,18 @@ async fn report_is_partial_until_the_last_page() {
 }
 
 #[tokio::test]
+async fn page_without_its_time_is_refused() {
+    let mut first = page(100, None);
+    first.as_object_mut().unwrap().remove("as_of_ms");
+    let (_server, client) = serving(first, Value::Null).await;
+    let error = client.query(&QueryRequest::new("t/", "").unwrap()).next(0).await.unwrap_err();
+    assert!(
+        matches!(&error, Error::UnexpectedAnswer(text) if text.contains("as_of_ms")),
+        "{error}"
+    );
+}
+
+#[tokio::test]
 async fn page_that_does_not_continue_the_last_is_refused_and_not_counted() {
     for (member, wrong, limit, rule) in [
         ("progress", json!({"done": 40, "total": 100}), 0, "no progress"),

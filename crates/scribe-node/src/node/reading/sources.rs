@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use scribe_client::names::{GAPS, SOURCES};
 use scribe_proof::erasure::Keys;
-use scribe_proof::filter::{Content, Rules, Version};
+use scribe_proof::filter::{Content, Version};
 use scribe_proof::index::TreeSize;
 use scribe_proof::leaf::LeafKind;
 use scribe_proof::query::{Evaluator, Query, Tally};
@@ -42,8 +42,7 @@ pub(crate) fn count_gaps(
 ) -> Result<Tally, QueryError> {
     let (mut evaluator, keys, size) =
         (Evaluator::new(query), Keys::of_name(prefix), TreeSize::new(leaves.end));
-    let size =
-        if query.filter.rules() < Rules::V3 || leaves.is_empty() { TreeSize::EMPTY } else { size };
+    let size = if leaves.is_empty() { TreeSize::EMPTY } else { size };
     for directory in source_directories(store, size).map_err(ReadError::from)? {
         let Ok(key) = String::from_utf8(directory).map(|directory| directory + GAPS) else {
             continue;

@@ -6,7 +6,6 @@ use scribe_client::wire::{At, QueryProgress};
 use scribe_client::{Client, QueryRequest};
 use scribe_proof::Trust as _;
 use scribe_proof::evidence::signed::{SignedResult, Statement, Verifier};
-use scribe_proof::filter::Rules;
 use scribe_proof::readable;
 
 use super::hints::suggest_roles;
@@ -100,12 +99,6 @@ async fn fetch(
             if let Some((table, asked)) = table.as_mut().zip(verifier.asked()) {
                 table.signed(&row, &asked.query)?;
             }
-        }
-        if verifier.asked().is_some_and(|asked| asked.query.filter.rules() < Rules::V3) {
-            return Err(Failure::user(
-                "the node signs results by older rules, which can miss a person's events",
-            )
-            .hint("upgrade the node, and a majority of the voters"));
         }
         let asked = verifier
             .asked()

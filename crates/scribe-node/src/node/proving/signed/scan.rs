@@ -9,6 +9,7 @@ use scribe_client::names::SOURCES;
 use scribe_proof::Checkpoint;
 use scribe_proof::erasure::Keys;
 use scribe_proof::evidence::signed::{ListHasher, ResultNote, SignedQuery};
+use scribe_proof::filter::Rules;
 use scribe_proof::index::{LeafIndex, TreeSize};
 
 use crate::cluster::messages::ResultRequest;
@@ -61,6 +62,17 @@ pub(crate) enum Setback {
     Failed(#[from] ReadError),
 }
 
+/// Older rules can miss a person's events. Files that have them still verify, but no node signs another one.
+fn parse_question(first_line: &str) -> Result<SignedQuery, ReadError> {
+    let refused = |reason| ReadError::Invalid(format!("the question is refused: {reason}"));
+    let asked =
+        SignedQuery::parse(first_line.as_bytes()).map_err(|reason| refused(reason.to_string()))?;
+    if asked.query.filter.rules() < Rules::V3 {
+        return Err(refused("it has older rules".to_owned()));
+    }
+    Ok(asked)
+}
+
 impl Proofs {
     /// Checks each claim of the first line, and scans the request's leaves from their front.
     pub(super) async fn scan_page(
@@ -69,8 +81,7 @@ impl Proofs {
         budget: ScanBudget,
     ) -> Result<PageScan, Setback> {
         let ResultRequest { first_line, size, start, end } = request.clone();
-        let asked = SignedQuery::parse(first_line.as_bytes())
-            .map_err(|reason| ReadError::Invalid(format!("the question is refused: {reason}")))?;
+        let asked = parse_question(&first_line)?;
         // This is a read barrier, too: the node now has the tree, and each erasure that was acknowledged.
         let as_of = Some(At::Time { timestamp_ms: asked.as_of_ms });
         let size_as_of = self.reading.read_size(as_of, Consistency::Linearizable).await?;
@@ -179,4 +190,16 @@ fn scan(
     note.tally.add(&gaps.map_err(read_error)?);
     note.listed = listed.listed();
     Ok(PageScan { note, rows, stream_gaps, connector_names })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn voter_signs_no_question_with_older_rules() {
+        let line = r#"{"scribe_evidence":2,"proves":"query","rules":1,"prefix":"log/","filter":"user:ann","time":null,"from_ms":null,"until_ms":null,"since":null,"appended_since_ms":null,"at":16,"as_of_ms":1773619200000,"limit":2,"oldest_first":false,"undecided":false}"#;
+        assert!(SignedQuery::parse(line.as_bytes()).is_ok());
+        assert!(parse_question(line).unwrap_err().to_string().ends_with("it has older rules"));
+    }
 }
