@@ -43,6 +43,8 @@ class Years:
         self.clients = [stack.enter_context(started(driver(name, str(binary.path), ROOT, work))) for name in CLIENTS]
         self.console = console.Page(browser, int(self.first.address.rpartition(":")[2]), None, None)
         self.verifier, self.files = check.Page(browser, page), list[Path]()
+        # The files that a recovered node has signed alone, which the policy of two of three rejects.
+        self.signed_alone = set[Path]()
 
     def run(self, *arguments: str) -> str:
         return self.binary.output(*arguments, cwd=self.work, SCRIBE_SERVER=self.first.url)
@@ -63,9 +65,12 @@ class Years:
         self.files += [self.work / f"{year}.tlog-proof", self.work / f"{year}.evidence"]
         self.run("prove", f"log/{year}", f"--out={self.files[-2]}")
         self.run("query", "log/", f"--out={self.files[-1]}")
+        if len(self.nodes) == 1:
+            self.signed_alone.update(self.files[-2:])
         self.console_says(console_says)
         replica = Node(self.work / f"replica-{year}", "--follow", self.archive).start(self.binary)
-        read = ("get", f"log/{year}", "--included", "--policy=policy", f"--server={replica.url}")
+        trusted = f"--vkey={self.vkey}" if self.signed_alone else "--policy=policy"
+        read = ("get", f"log/{year}", "--included", trusted, f"--server={replica.url}")
         wait_for("the replica has the receipt", lambda: self.binary.run(*read, cwd=self.work).returncode == 0)
         replica.stop()
         for file in self.files:
@@ -73,6 +78,10 @@ class Years:
                 self.verifier.open()
                 self.verifier.choose("receipt", file)
                 self.verifier.paste("trust", trust)
+                if trust == self.policy and file in self.signed_alone:
+                    says = ["too few nodes", "names 1 node, and your policy requires 2"]
+                    self.verifier.expect(f"{file.name} after {year}", "unreadable", says)
+                    continue
                 says = ["signed the list of keys", *["cosigned 20"] * (trust == self.policy)]
                 self.verifier.expect(f"{file.name} after {year}", "valid" if file.suffix == ".evidence" else "exists", says)
         print(f"ten years: {year}: 4 clients, the console and a replica go on; verify.html verifies {len(self.files)} files")
