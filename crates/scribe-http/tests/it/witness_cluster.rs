@@ -253,7 +253,7 @@ async fn witness_refuses_a_second_history_and_the_ledger_notices() {
     };
     // The same size with another root, a larger tree that does not extend it, and a start from nothing.
     let reply = witness.post(forged(cosigned, cosigned, 0).as_bytes()).await;
-    assert_eq!(reply.status, 409);
+    assert_eq!(reply.status, 422);
     assert_ne!(reply.header("content-type"), Some("text/x.tlog.size"));
     let larger = cosigned.grown_by(5);
     for proof in 0..8 {
