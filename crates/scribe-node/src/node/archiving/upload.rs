@@ -42,8 +42,8 @@ const NOTE_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after a gap could not be filled. Each attempt lists the whole archive. After a failed read of the own log, the
 /// pauses begin shorter: a repair or another leader may soon end that failure.
 const GAP_PAUSE: Duration = Duration::from_secs(10 * 60);
-/// After a failed upload, the leader lists the whole archive again, but not more often than this. It lists the newest
-/// segments at least this often, because it calls new entries archived until it notices a lost object.
+/// How often the leader lists the whole archive, also after a failed upload. It calls new entries archived until it notices a
+/// lost object, although a restore ends there.
 const LIST_INTERVAL: Duration = Duration::from_secs(60 * 60);
 /// With a short archive interval, the leader lists the newest segments sooner: once in this many intervals.
 const INTERVALS_PER_LIST: u32 = 360;
@@ -234,44 +234,63 @@ async fn lead(
 ) -> Result<(), UploadError> {
     let bucket = &archive.options.bucket;
     let uploader = find_end(&store, bucket.clone()).await?;
-    let end = uploader.archived().place;
-    let fill_gaps = async {
+    let end = Mutex::new(uploader.archived().place);
+    let keep_whole = async {
         let listed = *archive.listed.lock();
         if let Some(listed) = listed {
             tokio::time::sleep_until(listed + LIST_INTERVAL).await;
         } else {
             table::load(&store, bucket).await;
         }
-        let (mut backoff, mut was_unreadable) = (Backoff::new(FIRST_PAUSE, GAP_PAUSE), false);
-        while let Err(error) = Uploader::fill_gaps(store.clone(), bucket.clone(), end).await {
-            let problem = format!("older objects cannot be listed or created again: {error}");
-            tracing::error!(hint = "`scribe archive check` names a missing object", "{problem}");
-            let mut pause = GAP_PAUSE;
-            if matches!(&error, UploadError::Bucket(error) if !error.is_damage()) {
-                *archive.list_problem.lock() = Some(problem);
-                // The outage may be short, and an erasure may wait for a lost object.
-                pause = backoff.next_pause();
-            } else {
-                archive.set_gap(Some(problem));
-                if !matches!(error, UploadError::Local(_)) {
-                    find_lacking(&archive, &store).await;
-                } else if note_unreadable(&archive, &store, &unreadable).await {
-                    (pause, was_unreadable) = (backoff.next_pause(), true);
-                }
-            }
-            let _ = tokio::time::timeout(pause, archive.fetched.notified()).await;
+        loop {
+            let began = Instant::now();
+            fill_gaps(&archive, &store, &unreadable, &end).await;
+            *archive.listed.lock() = Some(began);
+            let _ =
+                tokio::time::timeout_at(began + LIST_INTERVAL, table::keep(&store, bucket)).await;
         }
-        if was_unreadable {
-            *unreadable.lock() = Unreadable::default();
-        }
-        archive.set_gap(None);
-        let lacking = lacking_key(bucket).await;
-        *archive.list_problem.lock() = lacking;
-        *archive.listed.lock() = Some(Instant::now());
-        table::keep(&store, bucket).await;
-        Ok(())
     };
-    tokio::try_join!(append(&archive, &store, uploader), fill_gaps).map(drop)
+    tokio::select! {
+        biased;
+        appended = append(&archive, &store, uploader, &end) => appended,
+        never = keep_whole => never,
+    }
+}
+
+/// Lists the archive up to `end`, until it has no gap.
+async fn fill_gaps(
+    archive: &Archive,
+    store: &Store,
+    unreadable: &Mutex<Unreadable>,
+    end: &Mutex<Place>,
+) {
+    let bucket = &archive.options.bucket;
+    let (mut backoff, mut was_unreadable) = (Backoff::new(FIRST_PAUSE, GAP_PAUSE), false);
+    let fill = || Uploader::fill_gaps(store.clone(), bucket.clone(), *end.lock());
+    while let Err(error) = fill().await {
+        let problem = format!("older objects cannot be listed or created again: {error}");
+        tracing::error!(hint = "`scribe archive check` names a missing object", "{problem}");
+        let mut pause = GAP_PAUSE;
+        if matches!(&error, UploadError::Bucket(error) if !error.is_damage()) {
+            *archive.list_problem.lock() = Some(problem);
+            // The outage may be short, and an erasure may wait for a lost object.
+            pause = backoff.next_pause();
+        } else {
+            archive.set_gap(Some(problem));
+            if !matches!(error, UploadError::Local(_)) {
+                find_lacking(archive, store).await;
+            } else if note_unreadable(archive, store, unreadable).await {
+                (pause, was_unreadable) = (backoff.next_pause(), true);
+            }
+        }
+        let _ = tokio::time::timeout(pause, archive.fetched.notified()).await;
+    }
+    if was_unreadable {
+        *unreadable.lock() = Unreadable::default();
+    }
+    archive.set_gap(None);
+    let lacking = lacking_key(bucket).await;
+    *archive.list_problem.lock() = lacking;
 }
 
 /// Says so if the key file has lost the key of the oldest object. No upload needs that key, and each restore does.
@@ -317,6 +336,7 @@ async fn append(
     archive: &Archive,
     store: &Store,
     mut uploader: Uploader<Store>,
+    archived_end: &Mutex<Place>,
 ) -> Result<(), UploadError> {
     // After a failure, entries do not wait a whole interval again.
     let mut since = archive.waits_since();
@@ -355,6 +375,7 @@ async fn append(
         if !archive.has_gap() {
             archive.reached(uploader.archived().tree_size);
         }
+        *archived_end.lock() = uploader.archived().place;
         archive.whole_segments.store(uploader.archived().place.segment, Ordering::Release);
         let taken = *uploader.taken();
         // An erasure waits for the footer of its segment, and a read replica for the roll after it.
@@ -460,18 +481,30 @@ mod tests {
     fn lost_object_is_noticed_within_an_hour_at_any_interval() {
         let (home, runtime) =
             (tempfile::tempdir().unwrap(), tokio::runtime::Runtime::new().unwrap());
-        let options = NodeOptions { disk_reserve_bytes: 0, ..NodeOptions::in_directory(&home) };
+        let options = NodeOptions {
+            disk_reserve_bytes: 0,
+            segment_leaves_max: 16,
+            ..NodeOptions::in_directory(&home)
+        };
         let node = runtime.block_on(Node::start(options)).unwrap();
+        for number in 0..40 {
+            runtime.block_on(node.put(format!("key/{number}"), "value")).unwrap();
+        }
+        runtime.block_on(node.base().store.all_sealed());
         let mut builder = tokio::runtime::Builder::new_current_thread();
         let paused = builder.enable_time().start_paused(true).build().unwrap();
-        for interval_ms in [60_000, 86_400_000] {
-            let noticed = paused.block_on(time_to_notice_a_loss(&node.base().store, interval_ms));
-            assert!(noticed <= Duration::from_secs(60 * 60), "{interval_ms} ms: {noticed:?}");
+        for (interval_ms, segment) in [(60_000, 2), (86_400_000, 2), (10_000, 0)] {
+            let noticed =
+                paused.block_on(time_to_notice_a_loss(&node.base().store, interval_ms, segment));
+            assert!(
+                noticed <= Duration::from_secs(60 * 60),
+                "segment {segment}, {interval_ms} ms: {noticed:?}"
+            );
         }
         runtime.block_on(node.shutdown());
     }
 
-    async fn time_to_notice_a_loss(store: &Store, interval_ms: u64) -> Duration {
+    async fn time_to_notice_a_loss(store: &Store, interval_ms: u64, segment: u32) -> Duration {
         let directory = tempfile::tempdir().unwrap();
         let url = format!("file://{}", directory.path().display());
         let bucket = Bucket::open(&url, None, &World::real()).unwrap();
@@ -480,15 +513,24 @@ mod tests {
         let archive = Arc::new(Archive::new(options, Arc::new(Background::start().unwrap())));
         let lose = async {
             archive.wait(store.applied_size(), Duration::from_secs(60)).await.unwrap();
-            // The first listing must not be what finds the loss.
-            tokio::time::sleep(Duration::from_secs(60)).await;
-            let first = Place { segment: 0, offset: 0 }.name();
-            std::fs::remove_file(directory.path().join(first)).unwrap();
-            Instant::now()
+            // By now, the leader has seen the sealed segments whole.
+            tokio::time::sleep(Duration::from_secs(150 * 60)).await;
+            let object = directory.path().join(Place { segment, offset: 0 }.name());
+            std::fs::remove_file(&object).unwrap();
+            let lost_at = Instant::now();
+            while !object.exists() && !archive.has_gap() && lost_at.elapsed() < CLAIM_INTERVAL {
+                tokio::time::sleep(Duration::from_secs(60)).await;
+            }
+            lost_at.elapsed()
         };
-        let (led, lost_at) =
-            tokio::join!(lead(Arc::clone(&archive), store.clone(), Arc::default()), lose);
-        assert!(matches!(led, Err(UploadError::Lost { .. })) && archive.has_gap(), "{led:?}");
-        lost_at.elapsed()
+        let lead = async {
+            let led = lead(Arc::clone(&archive), store.clone(), Arc::default()).await;
+            assert!(matches!(led, Err(UploadError::Lost { .. })), "{led:?}");
+            std::future::pending().await
+        };
+        tokio::select! {
+            noticed = lose => noticed,
+            never = lead => never,
+        }
     }
 }
