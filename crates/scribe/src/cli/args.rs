@@ -356,6 +356,37 @@ impl OperatorArgs {
             None => self.client.connect(),
         }
     }
+
+    /// The options by which another command in the same shell reaches the same node, each after a space.
+    pub(crate) fn as_flags(&self) -> String {
+        let flag = |name: &str, value: &OsStr| format!(" --{name} {}", shell_word(value.display()));
+        if let Some(directory) = &self.key_dir {
+            return flag("key-dir", directory.as_os_str());
+        }
+        let ClientArgs { server, trust, .. } = &self.client;
+        let is_default = server == SERVER_DEFAULT && std::env::var_os("SCRIBE_SERVER").is_none();
+        let given = [
+            // A URL with a token must not appear in a message.
+            (
+                "server",
+                "SCRIBE_SERVER",
+                (!is_default && !server.contains('@')).then(|| server.as_ref()),
+            ),
+            ("cacert", "SCRIBE_CACERT", trust.cacert.as_ref().map(|path| path.as_os_str())),
+            (
+                "token-file",
+                "SCRIBE_TOKEN_FILE",
+                trust.token_file.as_ref().map(|path| path.as_os_str()),
+            ),
+        ];
+        let typed = given.into_iter().filter_map(|(name, variable, value)| {
+            Some(flag(
+                name,
+                value.filter(|value| std::env::var_os(variable).as_deref() != Some(value))?,
+            ))
+        });
+        typed.collect()
+    }
 }
 
 /// Fails at once if no process listens at a local URL. The client would retry for 10 s: right for a remote node that

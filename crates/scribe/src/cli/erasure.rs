@@ -16,7 +16,7 @@ use super::common::erasure::erasing::{FollowArgs, show_progress, write_list};
 use super::common::erasure::erasures::{
     NodeArgs, author, expect_in_force, in_words, print, send, show_state,
 };
-use super::common::erasure::orders::{is_confirmed, show_open, show_waiting};
+use super::common::erasure::orders::{is_confirmed, show_open, show_waiting, tell_opened};
 use super::common::erasure::rules::{DryRunArgs, RuleArgs, dry_run, end_rule, write_rule};
 use super::common::searching::search::counted;
 use super::output::{Failure, say, show_time};
@@ -200,6 +200,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 warn_of_later(&client, &view).await;
             }
             let reported = follow.report(&client, node.output(), &outcome, "").await;
+            tell_opened(&node, &outcome, true);
             warn_of_other_requests(&client, index).await;
             reported
         }
@@ -274,7 +275,7 @@ async fn overview(follow: &FollowArgs, node: &NodeArgs) -> Result<(), Failure> {
         say(format_args!("warning: cannot tell whether any order is open: {error}"));
         OpenOrders::default()
     });
-    open.references.iter().for_each(|order| say(format_args!("open: {}", show_open(order))));
+    open.references.iter().for_each(|order| say(format_args!("open: {}", show_open(node, order))));
     if let more @ 1.. = open.count.saturating_sub(open.references.len() as u64) {
         say(format_args!("open: {}", counted(more, "further order")));
     }

@@ -171,7 +171,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
 }
 
 async fn dry_run(node: &NodeArgs, request: ErasureRequest) -> Result<ErasureOutcome, Failure> {
-    let due = count(&node.connect()?, &request).await?;
+    let due =
+        count(&node.connect()?, &request).await.map_err(|failure| node.complete_hints(failure))?;
     node.output().print(format_args!("would erase now: {}", show_counts(&due)), &due)?;
     tell_keys(&due);
     Ok(due)

@@ -26,9 +26,9 @@ fn has_value(node: &Served, key: &str) -> bool {
 /// Runs a command that must be rejected without a trace, and then each command of its hint. Returns their number.
 #[track_caller]
 fn follow_hint(node: &Served, line: &str) -> usize {
-    let size = metric(&node.url, "scribe_tree_size_leaves");
-    let said = run(node, 1, line);
-    assert_eq!(metric(&node.url, "scribe_tree_size_leaves"), size, "{said}");
+    let entries = || run(node, 0, "erasure list --key-dir scribe-keys");
+    let (before, said) = (entries(), run(node, 1, line));
+    assert_eq!(entries(), before, "{said}");
     let commands =
         said.split("run `").chain([""]).skip(1).flat_map(|rest| rest.split("and then `"));
     let commands = Vec::from_iter(commands.filter_map(|rest| Some(rest.split_once('`')?.0)));
@@ -137,7 +137,7 @@ fn fill(node: &Served) -> [Value; 2] {
 
 /// The state of T-17, and its held and released values.
 fn status(node: &Served) -> Value {
-    let status = json(node, "erasure status T-17");
+    let status = json(node, "erasure status T-17 --key-dir scribe-keys");
     json!([status["state"], status["held_values"], status["released_values"]])
 }
 
@@ -281,8 +281,11 @@ fn principal_can_neither_forge_a_record_nor_exceed_its_permissions() {
     node.ok(&["put", &key, &forged, "--token-file", "writer"]);
     run(&node, 0, &format!("delete {key} --token-file writer"));
     for hold in [tax, case] {
-        says(&node, 0, &format!("hold end {hold}"), "open: order T-17");
+        let end = format!("hold end {hold} --key-dir scribe-keys");
+        says(&node, 0, &end, "run `scribe forget T-17 --key-dir scribe-keys`");
     }
+    // With authentication, the hint needs the operator's socket.
+    assert_eq!(follow_hint(&node, "hold add c/1 --dry-run --key-dir scribe-keys"), 1);
     assert_eq!(status(&node), json!(["open", 0, 4]));
     assert!(!node.run(&["erasure", "status", "--token-file", "other"]).2.contains("T-17"));
     says(&node, 1, "erasure status T-17 --token-file other", "no order T-17 that you may see");
@@ -290,8 +293,8 @@ fn principal_can_neither_forge_a_record_nor_exceed_its_permissions() {
     says(&node, 1, "erasure cancel T-17 --token-file shop", "partial for you");
     says(&node, 0, "forget T-17 --prefix c/1/ --yes --token-file shop", "done with your part");
     assert_eq!(status(&node), json!(["open", 0, 2]));
-    run(&node, 0, "forget T-17 --yes");
-    assert_eq!(numbers(&node, &["audit/app"]), [1]);
+    says(&node, 0, "forget T-17 --yes --key-dir scribe-keys", "to erase: 2 values in 1 key");
+    assert_eq!(status(&node), json!(["done", 0, 0]));
 }
 
 #[test]
@@ -323,13 +326,12 @@ fn hold_and_record_are_archived_before_they_are_reported_and_survive_a_restore()
     let copy = format!("file://{}", node.path("copy").display());
     run(&node, 0, &format!("restore {copy} --data-dir new/scribe-data"));
     run(&node, 0, &format!("repair --new-keys --owner-key new/owner.key {directories}"));
-    let serve = ["serve", "--http-addr=127.0.0.1:0", "--archive=none"];
+    let serve = ["serve", "--http-addr=127.0.0.1:0", "--archive", &copy];
     let restored = Served::start_with(node.stop(), "new", &serve);
     assert_eq!(run(&restored, 0, "hold list").matches("CASE-10").count(), 1);
     let said = run(&restored, 0, &format!("hold end {tax}"));
     assert!(said.contains("open: order T-17") && said.contains("open: order T-18"), "{said}");
-    run(&restored, 0, "forget T-17 --yes");
-    assert_eq!(status(&restored), json!(["done", 2, 0]));
+    says(&restored, 0, "forget T-17 --yes", "except 2 held values: wrote");
     assert!(!has_value(&restored, "c/1/invoices/2"));
 }
 
@@ -344,7 +346,7 @@ async fn follower_records_for_a_principal_and_another_member_finds_the_order() {
         assert_eq!(code, 0, "{line}: {stderr}");
         (stdout, stderr)
     };
-    operator(asked, "put c/1/invoice value");
+    cluster.ok(&["put", "c/1/invoice", "value", "--server", &cluster.node(asked).url()]);
     let (hold, _) = operator(asked, "hold add --prefix c/1/");
     let token = cluster.node(asked).key_dir().with_file_name("token");
     fs::write(&token, operator(asked, "access add shop --erase c/").0).unwrap();

@@ -33,7 +33,7 @@ pub(super) enum RecordState {
     #[default]
     Absent,
     Current(HeldRecord),
-    /// It is erased or malformed, so nobody knows what the holds kept.
+    /// It is erased or malformed, so the ledger does not know what the holds kept.
     Unreadable,
     /// The order was finished or cancelled. The values that are still there were given up.
     Discarded(HeldRecord),

@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 
 use super::covers::count;
 use super::erasures::{expect_in_force, in_words};
-use super::orders::tell_opened;
 use crate::cli::args::parse_duration;
 use crate::cli::common::draft::Draft;
 use crate::cli::common::files::read_text;
@@ -120,7 +119,6 @@ impl FollowArgs {
             view.map_err(|error| Failure::from(error).after(format!("entry {last} is in force")))?;
         if view.action != "erase" {
             tell(format!("entry {last} is in force: {}", in_words(&view)))?;
-            tell_opened(outcome, true);
             return if view.action == "retain" {
                 self.follow_rule(client, &view).await
             } else {

@@ -30,6 +30,19 @@ impl NodeArgs {
         self.operator.connect()
     }
 
+    pub(crate) fn as_flags(&self) -> String {
+        self.operator.as_flags()
+    }
+
+    /// Completes the commands that the node suggests for a rule. The node does not know how the user has reached it.
+    pub(crate) fn complete_hints(&self, mut failure: Failure) -> Failure {
+        for command in ["`scribe hold add", "`scribe retention set"] {
+            let complete = format!("{command}{}", self.as_flags());
+            failure.hints.iter_mut().for_each(|hint| *hint = hint.replace(command, &complete));
+        }
+        failure
+    }
+
     pub(crate) fn output(&self) -> Output {
         if self.json { Output::new(Format::Json) } else { self.operator.client.output() }
     }

@@ -9,7 +9,7 @@ use scribe_client::order_file::day_of;
 use scribe_client::wire::{ErasureOutcome, ErasureView, OrderStatus, QueryProgress};
 use scribe_proof::readable;
 
-use super::erasures::{author, in_words};
+use super::erasures::{NodeArgs, author, in_words};
 use crate::cli::common::searching::filter::ScanBar;
 use crate::cli::common::searching::search::counted;
 use crate::cli::output::{Failure, say, show_time};
@@ -46,17 +46,20 @@ pub(crate) fn show_exception(held_values: u64) -> String {
 }
 
 /// An order that is open, and the command that finishes it.
-pub(crate) fn show_open(reference: &str) -> String {
-    let reference = readable::line(reference);
+pub(crate) fn show_open(node: &NodeArgs, reference: &str) -> String {
+    let (reference, flags) = (readable::line(reference), node.as_flags());
     format!(
-        "order {reference}; to erase the values that a hold kept, run `scribe forget {reference}`"
+        "order {reference}; to erase the values that a hold kept, run `scribe forget {reference}{flags}`"
     )
 }
 
 /// Names the orders that the end of a hold leaves open, or will once it is in force.
-pub(crate) fn tell_opened(outcome: &ErasureOutcome, is_in_force: bool) {
+pub(crate) fn tell_opened(node: &NodeArgs, outcome: &ErasureOutcome, is_in_force: bool) {
     let lead = if is_in_force { "open" } else { "open once the hold has ended" };
-    outcome.open_orders.iter().for_each(|order| say(format_args!("{lead}: {}", show_open(order))));
+    outcome
+        .open_orders
+        .iter()
+        .for_each(|order| say(format_args!("{lead}: {}", show_open(node, order))));
     if outcome.open_orders.len() == PAGE_LIMIT_MAX {
         say("note: there may be more; after these are done, `scribe erasure status` lists them");
     }

@@ -49,7 +49,7 @@ pub(crate) async fn write_rule(
     node: &NodeArgs,
     request: &ErasureRequest,
 ) -> Result<ErasureOutcome, Failure> {
-    let outcome = send(client, request).await?;
+    let outcome = send(client, request).await.map_err(|failure| node.complete_hints(failure))?;
     for index in &outcome.entries {
         let view = client.erasure(*index).await;
         let done = |error: Error| Failure::from(error).after(format!("entry {index} is appended"));
@@ -92,14 +92,14 @@ pub(crate) async fn dry_run(
     request: &ErasureRequest,
     lead: &str,
 ) -> Result<ErasureOutcome, Failure> {
-    let outcome = count(client, request).await?;
+    let outcome = count(client, request).await.map_err(|failure| node.complete_hints(failure))?;
     if node.output().is_json() {
         node.output().print("", &outcome)?;
     }
     if !lead.is_empty() {
         tell(lead, &outcome);
     }
-    tell_opened(&outcome, false);
+    tell_opened(node, &outcome, false);
     if outcome.would_delete > 0 {
         say(format_args!("it would delete {}", counted(outcome.would_delete, "key")));
     }
@@ -134,6 +134,6 @@ pub(crate) async fn end_rule(
         tell_entry(&client, &lead, &found).await;
     }
     let outcome = write_rule(&client, node, &request).await?;
-    tell_opened(&outcome, !outcome.requested);
+    tell_opened(node, &outcome, !outcome.requested);
     expect_in_force(&outcome, "")
 }
