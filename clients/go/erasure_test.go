@@ -160,7 +160,7 @@ func TestHoldOnANearNameAndTheOrderThatItsEndOpens(t *testing.T) { // [ERASE-8] 
 		t.Errorf("found %v", err)
 	}
 	held := must(ledger.OrderErasure(ctx, ActionHold, Order{Key: "near/okta", Exact: true}))(t)
-	must(ledger.Forget(ctx, "H-1", Places{Keys: []string{"near/okta"}}))(t)
+	must(ledger.Forget(ctx, "H-1", Places{Keys: []string{"near/okta"}}, ForgetOptions{}))(t)
 	if status := must(ledger.OrderStatus(ctx, "H-1"))(t); status.HeldValues != 1 || held.Archived != nil {
 		t.Errorf("found %+v, %+v", status, held)
 	}
@@ -169,7 +169,7 @@ func TestHoldOnANearNameAndTheOrderThatItsEndOpens(t *testing.T) { // [ERASE-8] 
 	if !slices.Equal(ended.OpenOrders, []string{"H-1"}) || status.State != "open" || status.ReleasedValues != 1 {
 		t.Errorf("found %+v, %+v", ended, status)
 	}
-	if forgotten := must(ledger.Forget(ctx, "H-1", Places{}))(t); forgotten.Values != 1 {
+	if forgotten := must(ledger.Forget(ctx, "H-1", Places{}, ForgetOptions{}))(t); forgotten.Values != 1 {
 		t.Errorf("found %+v", forgotten)
 	}
 }
