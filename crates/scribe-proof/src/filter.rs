@@ -3,6 +3,7 @@
 //!
 //! It uses no floats, and only pinned Unicode tables, so a filter means the same in every build.
 
+pub(crate) mod assigned;
 mod doubts;
 mod error;
 pub(crate) mod fold;

@@ -1,6 +1,7 @@
 //! Unicode's NFKC case folding, under which equal names are equal.
 //!
-//! Signed results depend on it, so both libraries are pinned to the tables of Unicode 18.0.
+//! Signed results depend on the tables of Unicode 18.0. Unicode never changes the mappings of an assigned character, so
+//! libraries with later tables give the same result as long as they see only the characters of that version.
 
 use alloc::borrow::Cow;
 use alloc::string::String;
@@ -9,6 +10,8 @@ use core::net::{IpAddr, SocketAddr};
 
 use unicase::UniCase;
 use unicode_normalization::UnicodeNormalization as _;
+
+use super::assigned::is_assigned;
 
 /// The characters after which the last part of an actor begins.
 const SEPARATORS: &[u8] = b"/:|#\\";
@@ -76,7 +79,17 @@ fn push_folded(out: &mut String, mut text: &str) {
     }
 }
 
+/// An unassigned character maps to itself and combines with nothing, so the parts around it can be folded separately.
 fn push_run(out: &mut String, run: &str) {
+    let is_unassigned = |it: char| !is_assigned(it) && !is_ignorable(it);
+    for part in run.split_inclusive(is_unassigned) {
+        let assigned = part.strip_suffix(is_unassigned).unwrap_or(part);
+        push_assigned(out, assigned);
+        out.push_str(&part[assigned.len()..]);
+    }
+}
+
+fn push_assigned(out: &mut String, run: &str) {
     let without_case = |text: String| UniCase::unicode(text).to_folded_case();
     let once = without_case(run.chars().filter(|it| !is_ignorable(*it)).nfd().collect());
     let twice = without_case(once.nfkd().collect());

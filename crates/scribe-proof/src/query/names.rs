@@ -4,6 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use crate::filter::assigned::is_assigned;
 use crate::filter::fold::{ends_with_name, folded, trimmed};
 use crate::filter::pattern::Pattern;
 use crate::filter::term::{TermSet, Test};
@@ -46,7 +47,9 @@ impl AskedName {
         const JOINERS: [char; 4] = ['.', '-', '_', '@'];
         self.pattern.is_word_of(line).then_some(())?;
         let line = String::from_utf8_lossy(line);
-        let parts = line.split(|it: char| !it.is_alphanumeric() && !JOINERS.contains(&it));
+        // A later compiler knows more letters, and its voter must still agree with the others.
+        let is_letter = |it: char| it.is_alphanumeric() && is_assigned(it);
+        let parts = line.split(|it: char| !is_letter(it) && !JOINERS.contains(&it));
         let parts = parts.map(|part| part.trim_matches(JOINERS));
         let all = Vec::from_iter(parts.filter(|part| self.pattern.is_word_of(part.as_bytes())));
         let is_longer = |part: &&str| part.contains(JOINERS) && !self.matches(part.as_bytes());

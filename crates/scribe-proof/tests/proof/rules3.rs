@@ -44,6 +44,18 @@ fn folding_of_all_code_points_changes_only_with_the_rules() {
     );
 }
 
+#[test]
+fn unassigned_character_separates_marks_unless_it_is_ignorable() {
+    for (text, folded) in [
+        ("E\u{378}\u{301}É", "e\u{378}\u{301}é"),
+        ("İ\u{e000}\u{307}\u{10ffff}", "i\u{e000}\u{307}\u{10ffff}"),
+        ("E\u{e0fff}\u{301}", "é"),
+        ("İ\u{2065}\u{307}", "i"),
+    ] {
+        assert_eq!(fold(text), folded, "{text:?}");
+    }
+}
+
 fn tally_of<'a>(query: &Query, events: impl IntoIterator<Item = &'a (String, String)>) -> Tally {
     let (mut evaluator, metadata) = (Evaluator::new(query), Metadata::default());
     for (key, value) in events {
