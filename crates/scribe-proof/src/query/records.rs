@@ -1,8 +1,18 @@
 //! Recognizes the records that sources keep in the ledger, which `docs/format-sources.md` specifies.
+//!
+//! The feature `serde` adds their types, which the sender and the node share.
+
+#[cfg(feature = "serde")]
+mod stored;
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
+#[cfg(feature = "serde")]
+pub use self::stored::{
+    Batch, Cursor, Gap, GapKind, KeyHash, KeyRecord, KeylessRows, Number, Position, Record,
+    RunRecord, Span, Stamp, Start, State,
+};
 use crate::filter::{Field, Version};
 use crate::readable::read_key;
 
@@ -11,6 +21,15 @@ pub const SOURCES: &str = "sources/";
 /// The key of a source's gaps, below that source's prefix.
 pub const GAPS: &str = "gaps";
 const RUNS: &[u8] = b".runs";
+
+/// The name of a field in JSON. A verifier does not parse with serde, so this ties what it reads to what sources write.
+macro_rules! field {
+    ($record:ty, $name:ident) => {{
+        #[cfg(feature = "serde")]
+        const _: usize = core::mem::offset_of!($record, $name);
+        stringify!($name)
+    }};
+}
 
 /// The name of a source, and the rest of a key under it.
 fn source_of(key: &[u8]) -> Option<(&[u8], &[u8])> {
@@ -27,12 +46,12 @@ pub fn is_gap_key(key: &[u8]) -> bool {
 /// The fields that a record with this key has. `None` if no record has such a key.
 pub(crate) fn record_fields(key: &[u8]) -> Option<&'static [&'static str]> {
     match source_of(key)? {
-        (RUNS, _) => Some(&["version", "first_index"]),
+        (RUNS, _) => Some(&[field!(RunRecord, version), field!(RunRecord, first_index)]),
         (_, rest)
             if matches!(rest, b"keys" | b"gaps" | b"start")
                 || !rest.is_empty() && rest.iter().all(u8::is_ascii_digit) =>
         {
-            Some(&["version", "stream", "splitting"])
+            Some(&[field!(Record, version), field!(Record, stream), field!(Record, splitting)])
         }
         _ => None,
     }
@@ -49,8 +68,8 @@ pub(crate) fn is_record(version: &Version<'_>) -> bool {
 }
 
 /// The stream that may lack lines, according to a version of a source's gaps.
-pub(crate) fn stream_with_gap(version: &Version<'_>) -> Option<Vec<u8>> {
-    let is_loss =
-        is_record(version) && first_text(version, "kind").as_deref() != Some("split_line");
-    read_key(first_text(version, "stream").filter(|_| is_loss)?.as_bytes()).ok()
+pub fn stream_with_gap(version: &Version<'_>) -> Option<Vec<u8>> {
+    let is_loss = is_record(version)
+        && first_text(version, field!(Gap, kind)).as_deref() != Some("split_line");
+    read_key(first_text(version, field!(Record, stream)).filter(|_| is_loss)?.as_bytes()).ok()
 }

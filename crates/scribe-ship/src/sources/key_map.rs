@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-pub(super) type KeyHash = [u8; 16];
+use scribe_proof::query::records::KeyHash;
 
 /// The newest keys are merged when they exceed this fraction of all keys, and this number.
 const RECENT_SHARE: usize = 32;

@@ -34,25 +34,16 @@ pub(super) fn nanoseconds(time: SystemTime) -> i64 {
         .map_or(0, |since| i64::try_from(since.as_nanos()).unwrap_or(i64::MAX))
 }
 
-impl Stamp {
-    pub(super) fn of(about: &Metadata) -> Stamp {
-        let stamp = Stamp {
-            inode: about.ino(),
-            born_ns: about.created().ok().map(nanoseconds).filter(|born| *born > 0),
-            modified_ns: about.modified().map_or(0, nanoseconds),
-            size: about.len(),
-        };
-        #[cfg(test)]
-        let stamp = super::tests::directory::with_drawn_identity(stamp);
-        stamp
-    }
-
-    /// Archives and some file systems keep only whole seconds.
-    pub(super) fn has_time_of(&self, other: &Stamp) -> bool {
-        let [earlier, later] =
-            [self.modified_ns.min(other.modified_ns), self.modified_ns.max(other.modified_ns)];
-        earlier == later || earlier == later - later % SECOND_NS
-    }
+pub(super) fn stamp_of(about: &Metadata) -> Stamp {
+    let stamp = Stamp {
+        inode: about.ino(),
+        born_ns: about.created().ok().map(nanoseconds).filter(|born| *born > 0),
+        modified_ns: about.modified().map_or(0, nanoseconds),
+        size: about.len(),
+    };
+    #[cfg(test)]
+    let stamp = super::tests::directory::with_drawn_identity(stamp);
+    stamp
 }
 
 /// What stays the same while a file grows or is renamed.
@@ -83,7 +74,7 @@ impl ListedFile {
     }
 
     fn at(path: PathBuf) -> io::Result<ListedFile> {
-        Ok(ListedFile { stamp: Stamp::of(&path.metadata()?), path })
+        Ok(ListedFile { stamp: stamp_of(&path.metadata()?), path })
     }
 
     /// What has this path now.
@@ -389,7 +380,7 @@ impl Walk {
 
     fn add_file(&mut self, about: &Metadata, entry: walkdir::DirEntry) {
         let is_link = entry.path_is_symlink();
-        let file = ListedFile { path: entry.into_path(), stamp: Stamp::of(about) };
+        let file = ListedFile { path: entry.into_path(), stamp: stamp_of(about) };
         match self.places.entry((about.dev(), about.ino())) {
             Entry::Vacant(place) => {
                 place.insert(self.listing.files.len());

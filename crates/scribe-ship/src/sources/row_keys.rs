@@ -13,13 +13,13 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use scribe_client::wire::{MEDIA_JSON, event_content_type};
 use scribe_events::envelope::value_at_any;
-use serde::{Deserialize, Serialize};
+pub use scribe_proof::query::records::KeylessRows;
+pub(super) use scribe_proof::query::records::{KeyHash, KeyRecord};
 
 use super::error::Error;
-pub(super) use super::key_map::KeyHash;
 use super::key_map::KeyMap;
 use super::ledger::{History, Ledger, Order, StoredEvent};
-use super::position::{Batch, ENTRIES_MAX, Header, Span, foreign};
+use super::position::{Batch, ENTRIES_MAX, Header, Span, fits_before, foreign};
 
 /// The maximum number of rows of a source, and of one of its files. A sender holds all keys in memory.
 pub(super) const KEYS_MAX: usize = if cfg!(test) { 5_000 } else { 50_000_000 };
@@ -77,48 +77,6 @@ pub(super) fn ends_in_key(row: &[u8], names: &[String]) -> bool {
     longer.is_some_and(|longer| key_of(&longer, names) != key_of(row, names))
 }
 
-/// The rows that a source sent before it had a key, and for which the key cannot guarantee a single copy.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeylessRows {
-    /// Rows whose key could not be determined.
-    pub unknown: u64,
-    /// Rows that have the key of an earlier row.
-    pub repeated: u64,
-}
-
-/// One version of `sources/NAME/keys`.
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct KeyRecord {
-    /// The concatenated hashes, in base64.
-    keys: String,
-    /// The rows, if their entries directly follow this record.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    batch: Option<Batch>,
-    /// The rows otherwise.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    known: Vec<Span>,
-    /// The length of the last row, if it had no line end in its file.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) unterminated: Option<usize>,
-    /// Set while the keys of keyless rows are being recorded, so that an interrupted run starts again.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) partial: bool,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) keyless_rows: Option<KeylessRows>,
-}
-
-impl KeyRecord {
-    pub(super) fn of_batch(keys: &[KeyHash], batch: Option<Batch>) -> KeyRecord {
-        KeyRecord { keys: BASE64_STANDARD.encode(keys.concat()), batch, ..KeyRecord::default() }
-    }
-
-    pub(super) fn of_known(rows: &[(KeyHash, Span)]) -> KeyRecord {
-        let mut record = KeyRecord::of_batch(&Vec::from_iter(rows.iter().map(|row| row.0)), None);
-        rows.iter().for_each(|(_, place)| place.append_to(&mut record.known));
-        record
-    }
-}
-
 /// All keys of a source.
 #[derive(Default)]
 pub(super) struct KnownKeys {
@@ -162,7 +120,7 @@ impl KnownKeys {
         let (keys, []) = bytes.as_chunks() else { return None };
         let own = record.batch.map(|batch| Span { index: index + 1, batch });
         let spans = || own.iter().chain(&record.known).copied();
-        spans().all(|span| span.fits_before(index + 1 + ENTRIES_MAX as u64)).then_some(())?;
+        spans().all(|span| fits_before(span, index + 1 + ENTRIES_MAX as u64)).then_some(())?;
         let mut places = spans().flat_map(Span::places);
         let mut last = None;
         for key in keys {

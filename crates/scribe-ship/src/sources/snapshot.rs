@@ -10,7 +10,7 @@ use std::os::unix::fs::FileExt as _;
 use std::time::{Duration, SystemTime};
 
 use super::error::{Error, FileProblem, ProblemKind};
-use super::listing::{ListedFile, nanoseconds, private_hash};
+use super::listing::{ListedFile, nanoseconds, private_hash, stamp_of};
 use super::position::Stamp;
 
 const ANCHOR_LENGTH: usize = 1_024;
@@ -78,7 +78,7 @@ impl Snapshot {
 
 fn open(listed: &ListedFile) -> Result<(File, Stamp), Error> {
     let file = File::open(&listed.path).map_err(failed)?;
-    let stamp = Stamp::of(&file.metadata().map_err(failed)?);
+    let stamp = stamp_of(&file.metadata().map_err(failed)?);
     let is_same = (stamp.inode, stamp.born_ns) == (listed.stamp.inode, listed.stamp.born_ns);
     if is_same && stamp.size >= listed.stamp.size {
         Ok((file, stamp))

@@ -6,12 +6,13 @@ use scribe_client::names::SOURCES;
 use scribe_proof::erasure::Keys;
 use scribe_proof::hash::sha256;
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::query::records::Record;
 use scribe_proof::readable::{read_key, show_key};
 use serde::{Deserialize, Serialize};
 
 use super::value_set::ValueSet;
 
-const VERSION: u64 = 1;
+const VERSION: u32 = 1;
 /// Most single versions of a record: as many as one run can find. Each takes 8 bytes of memory.
 pub(super) const VERSIONS_MAX: u64 = 10_000_000;
 /// Precedes a record's number in the name of an order whose reference was erased with its record.
@@ -41,10 +42,9 @@ pub(super) struct RecordWatch {
 
 #[derive(Serialize, Deserialize)]
 struct RecordJson {
-    version: u64,
-    // With these two, queries omit the value, as they omit a source's records.
-    stream: String,
-    splitting: String,
+    // With these fields, queries omit the value, as they omit a source's records.
+    #[serde(flatten)]
+    head: Record,
     reference: String,
     holds: Vec<HoldJson>,
     ranges: Vec<RangeJson>,
@@ -109,9 +109,12 @@ impl HeldRecord {
             VersionsJson { key: show_key(key), runs }
         };
         let json = RecordJson {
-            version: VERSION,
-            stream: "-".to_owned(),
-            splitting: "-".to_owned(),
+            head: Record {
+                version: VERSION,
+                stream: "-".to_owned(),
+                splitting: "-".to_owned(),
+                ..Record::default()
+            },
             reference: self.reference.clone(),
             holds: self.holds.iter().map(hold).collect(),
             ranges: self.values.ranges.iter().map(range).collect(),
@@ -123,7 +126,7 @@ impl HeldRecord {
     /// `None` if the value is malformed, or of another version.
     pub(super) fn decode(value: &[u8]) -> Option<HeldRecord> {
         let json: RecordJson = serde_json::from_slice(value).ok()?;
-        if json.version != VERSION {
+        if json.head.version != VERSION {
             return None;
         }
         let mut values = ValueSet::default();

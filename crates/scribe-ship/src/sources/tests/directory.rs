@@ -2,7 +2,7 @@
 //!
 //! A real file system takes these from the clock and from the activity of other processes, so the same seed would give
 //! different runs. Modification times are set on the files. Inode numbers and creation times cannot be set, so
-//! `Stamp::of` takes them from this module.
+//! `stamp_of` takes them from this module.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

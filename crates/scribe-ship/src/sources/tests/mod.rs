@@ -20,10 +20,13 @@ use std::io::Write as _;
 use std::path::Path;
 
 use scribe_events::input::InputFormat;
+use scribe_proof::Metadata;
+use scribe_proof::filter::{Content, Version};
+use scribe_proof::query::records::stream_with_gap;
 
 use self::memory::MemoryLedger;
 use super::error::Error;
-use super::position::{Batch, Cursor, Header, Position, Stamp, State};
+use super::position::{Batch, Cursor, Gap, GapKind, Header, Position, Stamp, State};
 use super::sender::Sender;
 use super::source::Source;
 use super::status::Status;
@@ -108,6 +111,35 @@ fn position_has_the_bytes_of_its_format() {
             matches!(decode(&text, index), Err(Error::Refused { rule, .. }) if rule.contains(words)),
             "{text}"
         );
+    }
+}
+
+#[test]
+fn verdicts_see_each_gap_that_may_lose_lines() {
+    for (kind, name, is_loss) in [
+        (GapKind::Cut, "cut", true),
+        (GapKind::Missing, "missing", true),
+        (GapKind::SplitLine, "split_line", false),
+    ] {
+        let gap = Gap {
+            kind,
+            position: 2,
+            file: "/a".to_owned(),
+            events: 3,
+            offset: 4,
+            unread_bytes: Some(5),
+            shorter_index: Some(6),
+        };
+        let (key, value, metadata) =
+            (header().gaps_key(), header().encode(&gap), Metadata::default());
+        assert_eq!(
+            str::from_utf8(&value).unwrap(),
+            format!(
+                r#"{{"version":1,"stream":"audit/app","splitting":"--lines","kind":"{name}","position":2,"file":"/a","events":3,"offset":4,"unread_bytes":5,"shorter_index":6}}"#
+            )
+        );
+        let version = Version::new(key.as_bytes(), b"", 0, Content::Value(&value, &metadata));
+        assert_eq!(stream_with_gap(&version), is_loss.then(|| b"audit/app".to_vec()));
     }
 }
 

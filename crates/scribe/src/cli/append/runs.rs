@@ -6,9 +6,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use scribe_client::wire::{MEDIA_JSON, RECEIPTS_MAX};
 use scribe_client::{Client, Error, ErrorCode};
+use scribe_proof::query::records::RunRecord;
 use scribe_ship::sources::ledger::Commitment;
 use scribe_ship::sources::position::PREFIX;
-use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use crate::cli::output::{Failure, say, show_time};
@@ -18,13 +18,6 @@ use crate::codec::Hex;
 const NAME_LENGTH_MAX: usize = 200;
 /// The ledger's 24 hours, less a margin for clocks and for the way to the first batch.
 const REPEATABLE_FOR: Duration = Duration::from_secs(24 * 60 * 60 - 5 * 60);
-
-/// Stored for each name that a user has given. It has no hash of an event.
-#[derive(Serialize, Deserialize)]
-struct RunRecord {
-    version: u32,
-    first_index: u64,
-}
 
 pub(super) struct RunName {
     text: Option<String>,

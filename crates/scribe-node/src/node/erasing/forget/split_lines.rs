@@ -15,7 +15,7 @@ use scribe_client::names;
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::{Content, Version};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use serde::Deserialize;
+use scribe_proof::query::records::{Gap, GapKind, Number, Position};
 use serde::de::DeserializeOwned;
 
 use crate::ledger::erasures::compact::CompactErasures as _;
@@ -29,18 +29,6 @@ use crate::store::Store;
 pub(super) const SOURCES: &[u8] = names::SOURCES.as_bytes();
 /// A longer line is not joined.
 const JOINED_LENGTH_MAX: usize = 32 * MIB;
-
-#[derive(Deserialize)]
-struct Gap {
-    kind: String,
-    position: u64,
-    shorter_index: Option<u64>,
-}
-
-#[derive(Deserialize)]
-struct Position {
-    last_index: Option<u64>,
-}
 
 /// The entries of one line, in its order.
 pub(super) struct SplitLine {
@@ -95,7 +83,7 @@ fn parts_around(
     gap_index: u64,
     keys: &Keys,
 ) -> io::Result<Option<SplitLine>> {
-    let gap = read_json::<Gap>(store, gap_index)?.filter(|gap| gap.kind == "split_line");
+    let gap = read_json::<Gap>(store, gap_index)?.filter(|gap| gap.kind == GapKind::SplitLine);
     let Some(gap) = gap else { return Ok(None) };
     let rest_index = gap_index + 1 + u64::from(gap.shorter_index.is_some());
     let Some(rest) = read(store, rest_index)? else { return Ok(None) };
@@ -120,7 +108,7 @@ fn parts_around(
 fn last_entry_before(
     store: &Store,
     directory: &[u8],
-    position: u64,
+    position: Number,
     gap_index: u64,
 ) -> io::Result<Option<u64>> {
     let position_key = [directory, position.to_string().as_bytes()].concat();
