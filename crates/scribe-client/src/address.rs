@@ -21,8 +21,8 @@ use rustls::{
 };
 use scribe_proof::hash::{Hash, sha256};
 
-use crate::error::Error;
 use crate::token::{Token, without_tokens};
+use crate::transport_error::SetupError;
 use crate::wire::HexHash;
 
 /// Introduces the fingerprint in a URL's fragment.
@@ -30,20 +30,23 @@ const CA: &str = "ca=";
 
 /// Where a node is, and how client and node know each other.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Address {
+pub struct Address {
     /// Without a slash at the end, without secrets.
-    pub(crate) url: String,
-    pub(crate) token: Option<Token>,
+    pub url: String,
+    /// The token that preceded the host.
+    pub token: Option<Token>,
     /// SHA-256 of the CA certificate (DER) that vouches for the node.
-    pub(crate) ca: Option<Hash>,
+    pub ca: Option<Hash>,
 }
 
 impl Address {
+    /// Reads an address.
+    ///
     /// # Errors
-    /// [`Error::InvalidArgument`], without the text: it may hold a token.
-    pub(crate) fn parse(text: &str) -> Result<Address, Error> {
+    /// [`SetupError::Invalid`], without the text: it may hold a token.
+    pub fn parse(text: &str) -> Result<Address, SetupError> {
         let refused = |why: &str| {
-            Error::InvalidArgument(format!(
+            SetupError::Invalid(format!(
                 "a server's URL is http://host[:port] or https://host[:port], found {:?}: {why}",
                 without_tokens(text)
             ))
@@ -79,7 +82,7 @@ impl Address {
     }
 
     /// Whether a token may go there: encrypted, or to this machine.
-    pub(crate) fn keeps_secrets(&self) -> bool {
+    pub fn keeps_secrets(&self) -> bool {
         let Ok(url) = Url::parse(&self.url) else {
             return false;
         };
@@ -118,11 +121,11 @@ pub(crate) fn proxy_note(url: &Url) -> Option<String> {
 /// Loading the system's certificates takes longer than a request, so only a client that `is_encrypted` gets them.
 ///
 /// # Errors
-/// [`Error::InvalidArgument`] if `ca_pem` holds no certificate, or a malformed one.
+/// [`SetupError::Invalid`] if `ca_pem` holds no certificate, or a malformed one.
 pub fn http_builder(
     is_encrypted: bool,
     ca_pem: Option<&[u8]>,
-) -> Result<reqwest::ClientBuilder, Error> {
+) -> Result<reqwest::ClientBuilder, SetupError> {
     let tls = match ca_pem {
         Some(pem) => trusting_pem(pem)?,
         None => {
@@ -132,7 +135,7 @@ pub fn http_builder(
             }
             ClientConfig::builder_with_provider(crate::tls::tls_provider())
                 .with_safe_default_protocol_versions()
-                .map_err(|error| Error::InvalidArgument(error.to_string()))?
+                .map_err(|error| SetupError::Invalid(error.to_string()))?
                 .with_root_certificates(roots)
                 .with_no_client_auth()
         }
@@ -148,10 +151,10 @@ pub(crate) fn trusting(pins: Vec<Hash>) -> Result<ClientConfig, rustls::Error> {
 /// A TLS configuration that trusts the CAs of a PEM text, and a server that shows one of these very certificates.
 ///
 /// # Errors
-/// [`Error::InvalidArgument`] if the text holds no certificate, or a malformed one.
-pub fn trusting_pem(pem: &[u8]) -> Result<ClientConfig, Error> {
+/// [`SetupError::Invalid`] if the text holds no certificate, or a malformed one.
+pub fn trusting_pem(pem: &[u8]) -> Result<ClientConfig, SetupError> {
     let unreadable = |why: &dyn std::fmt::Display| {
-        Error::InvalidArgument(format!("CA certificates are a PEM text, but {why}"))
+        SetupError::Invalid(format!("CA certificates are a PEM text, but {why}"))
     };
     let named: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     let named = named.map_err(|error| unreadable(&error))?;

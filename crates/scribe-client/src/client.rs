@@ -36,7 +36,6 @@ use bytes::{Bytes, BytesMut};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use reqwest::header::{CONNECTION, HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
 use reqwest::{Method, StatusCode};
-use scribe_proof::hash::Hash;
 use scribe_proof::{Policy, SignedCheckpoint};
 use serde::de::DeserializeOwned;
 
@@ -56,17 +55,17 @@ pub(crate) use watched_keys::WatchedKeys;
 pub(crate) use write::Condition;
 pub use write::{Delete, Put, Transact, Wait};
 
-use crate::address::{Address, http_builder, is_local, proxy_note, trusting};
-use crate::error::{Error, TransportError, with_causes};
+use crate::address::{Address, is_local};
+use crate::error::{Error, TransportError};
 use crate::retry::{Effect, Failure, RetryPolicy, Safety};
 use crate::token::Token;
+use crate::transport::{Trust, http_client, timed_out, transport, with_causes};
 use crate::wire::{HEADER_ERROR, HEADER_PRINCIPAL, Problem};
 
 /// Default limit of an answer read into memory, in bytes: fits a page, and the largest configurable value as JSON.
 pub const ANSWER_LENGTH_MAX: usize = 64 * 1_024 * 1_024;
 /// The client gives up on a body when nothing arrives for this long.
 const BODY_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Longest body of a refusal that is read, in bytes.
 const PROBLEM_LENGTH_MAX: usize = 64 * 1_024;
 
@@ -215,11 +214,8 @@ impl ClientBuilder {
     /// token would go unencrypted to another machine, or the CA certificates or the token file cannot be read;
     /// [`Error::Transport`] if the HTTP client cannot be made.
     pub fn build(self) -> Result<Client, Error> {
-        let servers = self
-            .servers
-            .iter()
-            .map(|url| Address::parse(url))
-            .collect::<Result<Vec<_>, Error>>()?;
+        let servers =
+            self.servers.iter().map(|url| Address::parse(url)).collect::<Result<Vec<_>, _>>()?;
         if servers.is_empty() {
             let text = "a client needs the URL of at least one node, found none";
             return Err(Error::InvalidArgument(text.to_owned()));
@@ -288,44 +284,16 @@ impl ClientBuilder {
     }
 }
 
-/// Whom an HTTP client connects to, and why it trusts them.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Trust<'a> {
-    /// Whether a server has an `https` URL.
-    pub(crate) encrypted: bool,
-    pub(crate) ca_pem: Option<&'a [u8]>,
-    /// Fingerprints of CAs. If there are any, no other CA counts.
-    pub(crate) pins: Vec<Hash>,
-    pub(crate) socket: Option<PathBuf>,
-    /// Whether no proxy may be used, whatever the environment says.
-    pub(crate) direct: bool,
-}
-
-pub(crate) fn http_client(trust: Trust<'_>) -> Result<reqwest::Client, Error> {
-    let Trust { encrypted, ca_pem, pins, socket, direct } = trust;
-    let mut builder = http_builder(encrypted, ca_pem)?
-        .connect_timeout(CONNECT_TIMEOUT)
-        .tcp_nodelay(true)
-        // Notices a dead node while a watch or a bulk upload waits for it.
-        .tcp_keepalive(Duration::from_secs(15))
-        // A redirect could take a write to a server that the user did not name.
-        .redirect(reqwest::redirect::Policy::none())
-        .user_agent(concat!("scribe-client/", env!("CARGO_PKG_VERSION")));
-    if direct {
-        builder = builder.no_proxy();
-    }
-    // The fingerprint was given for this node, the file perhaps for all.
-    if !pins.is_empty() {
-        let config = trusting(pins);
-        builder = builder.tls_backend_preconfigured(
-            config.map_err(|error| TransportError::Connect(with_causes(&error)))?,
-        );
-    }
-    if let Some(socket) = socket {
-        builder = builder.unix_socket(socket);
-    }
-    let client = builder.build();
-    Ok(client.map_err(|error| TransportError::Connect(with_causes(&error)))?)
+/// Begins an HTTP client for a server that is not a ledger. It trusts the CAs of `ca_pem`, or else the system's.
+///
+/// # Errors
+/// [`Error::InvalidArgument`] if `ca_pem` holds no certificate, or a malformed one.
+#[doc(hidden)]
+pub fn http_builder(
+    is_encrypted: bool,
+    ca_pem: Option<&[u8]>,
+) -> Result<reqwest::ClientBuilder, Error> {
+    Ok(crate::address::http_builder(is_encrypted, ca_pem)?)
 }
 
 impl Client {
@@ -682,24 +650,24 @@ async fn read_pieces(
 
 /// The problem in a refusal's body. A proxy or another web server sends none: then it is made from the status.
 fn read_problem(status: StatusCode, body: &[u8]) -> Problem {
-    if let Ok(problem) = crate::wire::json::from_slice::<Problem>(body) {
+    if let Ok(mut problem) = crate::wire::json::from_slice::<Problem>(body) {
         // Proxies acted on the status line, not on the body.
-        return Problem { status: status.as_u16(), ..problem };
+        problem.status = status.as_u16();
+        return problem;
     }
     let text = String::from_utf8_lossy(&body[..body.len().min(200)]);
     let reason = status.canonical_reason().unwrap_or("unknown status");
-    Problem {
-        kind: "about:blank".to_owned(),
-        title: reason.to_owned(),
-        status: status.as_u16(),
-        code: format!("status_{}", status.as_u16()),
-        detail: if text.trim().is_empty() { reason.to_owned() } else { text.trim().to_owned() },
-        hint: Some(
-            "a ledger node did not send this answer: check the server's URL and any proxy before it"
-                .to_owned(),
-        ),
-        ..Problem::new(crate::code::ErrorCode::Internal, "")
-    }
+    let detail = if text.trim().is_empty() { reason } else { text.trim() };
+    let mut problem = Problem::new(crate::code::ErrorCode::Internal, detail);
+    problem.kind = "about:blank".to_owned();
+    problem.title = reason.to_owned();
+    problem.status = status.as_u16();
+    problem.code = format!("status_{}", status.as_u16());
+    problem.hint = Some(
+        "a ledger node did not send this answer: check the server's URL and any proxy before it"
+            .to_owned(),
+    );
+    problem
 }
 
 fn not_understood(call: &Call, error: &dyn std::fmt::Display) -> Error {
@@ -715,23 +683,6 @@ fn unreadable(what: std::fmt::Arguments<'_>, error: &dyn std::fmt::Display) -> E
         true => format!("{what} needs a newer version of this client: {reason}"),
         false => format!("{what} cannot be read: {reason}"),
     })
-}
-
-pub(crate) fn transport(error: &reqwest::Error) -> TransportError {
-    if error.is_connect() || error.is_builder() {
-        match crate::tls::RejectedCertificate::behind(error) {
-            Some(rejected) => TransportError::Certificate(rejected.reason),
-            None => TransportError::Connect(
-                with_causes(error) + &error.url().and_then(proxy_note).unwrap_or_default(),
-            ),
-        }
-    } else {
-        TransportError::Broken(with_causes(error))
-    }
-}
-
-pub(crate) fn timed_out(timeout: Duration) -> TransportError {
-    TransportError::TimedOut { timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX) }
 }
 
 fn seconds(value: Option<&HeaderValue>) -> Option<Duration> {

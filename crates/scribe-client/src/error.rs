@@ -2,12 +2,11 @@
 
 use crate::code::ErrorCode;
 use crate::erased::ErasedVersion;
+use crate::transport::SetupError;
+pub use crate::transport::TransportError;
 use crate::wire::Problem;
 use scribe_proof::evidence::EvidenceError;
 use scribe_proof::{AnswerError, LeafKind, PolicyError, ProofError, ReceiptError};
-
-/// The hint for data in a format that is newer than this program.
-pub const NEWER_HINT: &str = "install the version that the ledger's nodes run, or a later one";
 
 /// Why a call failed. After a write, [`Error::outcome`] says what became of it.
 #[derive(Debug, thiserror::Error)]
@@ -48,36 +47,6 @@ pub enum Error {
 
 fn hint(problem: &Problem) -> String {
     problem.hint.as_deref().map(|hint| format!("; hint: {hint}")).unwrap_or_default()
-}
-
-/// Why no answer came.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum TransportError {
-    /// No connection; nothing was sent.
-    #[error("cannot reach the node: {0}")]
-    Connect(String),
-    /// The node's certificate is not trusted; nothing was sent.
-    #[error("cannot reach the node: its certificate is not trusted: {0}")]
-    Certificate(String),
-    /// The connection broke after the request was begun.
-    #[error("the connection to the node broke: {0}")]
-    Broken(String),
-    /// No answer in time.
-    #[error("the node was reached, but did not respond within {timeout_ms} ms")]
-    TimedOut {
-        /// How long was waited.
-        timeout_ms: u64,
-    },
-}
-
-impl TransportError {
-    /// Whether the node's certificate was rejected because it is that of a CA.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_ca_certificate(&self) -> bool {
-        matches!(self, TransportError::Certificate(cause) if crate::tls::is_ca_used_as_server(cause))
-    }
 }
 
 impl Error {
@@ -175,25 +144,19 @@ impl VerificationError {
     }
 }
 
+impl From<SetupError> for Error {
+    fn from(error: SetupError) -> Error {
+        match error {
+            SetupError::Invalid(text) => Error::InvalidArgument(text),
+            SetupError::Transport(error) => Error::Transport(error),
+        }
+    }
+}
+
 impl From<VerificationError> for Error {
     fn from(error: VerificationError) -> Error {
         Error::Verification(Box::new(error))
     }
-}
-
-/// An error and its causes in one line; reqwest's own text leaves the causes out.
-pub(crate) fn with_causes(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        let next = error.to_string();
-        if !text.ends_with(&next) {
-            text.push_str(": ");
-            text.push_str(&next);
-        }
-        cause = error.source();
-    }
-    text
 }
 
 /// Why verification failed.

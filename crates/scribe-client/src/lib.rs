@@ -37,12 +37,12 @@ pub mod client;
 pub mod verify;
 pub mod wire;
 
-mod address;
 mod erased;
 mod error;
 mod outcome;
 mod retry;
 mod tls;
+mod transport_error;
 
 pub use client::{Client, ClientBuilder, QueryRequest, Wait};
 pub use code::ErrorCode;
@@ -58,6 +58,8 @@ pub use verify::{FilePin, IncludedValue, Latest, MemoryPin, PinStore, VerifyingC
 pub use wire::Outcome;
 
 // The rest is for the ledger's own crates, and may change with any release.
+#[doc(hidden)]
+pub mod address;
 #[doc(hidden)]
 pub mod code;
 #[doc(hidden)]
@@ -87,6 +89,8 @@ pub mod schema;
 #[doc(hidden)]
 pub mod token;
 #[doc(hidden)]
+pub mod transport;
+#[doc(hidden)]
 pub mod witness;
 #[cfg(feature = "zones")]
 #[doc(hidden)]
@@ -97,7 +101,8 @@ pub mod zones;
 pub use client::fuzzing;
 #[doc(hidden)]
 pub use {
-    address::{http_builder, is_local, trusting_pem},
-    error::NEWER_HINT,
+    address::{is_local, trusting_pem},
+    client::http_builder,
+    limits::NEWER_HINT,
     tls::{RejectedCertificate, tls_provider},
 };

@@ -8,3 +8,6 @@ pub const TRANSACTION_BYTES_MAX: usize = 16 * MIB;
 pub const PAGE_LIMIT_MAX: usize = 1_000;
 /// How long a node remembers an idempotency key, in ledger time (24 hours).
 pub const IDEMPOTENCY_WINDOW_MS: u64 = 24 * 60 * 60 * 1_000;
+
+/// The hint for data in a format that is newer than this program.
+pub const NEWER_HINT: &str = "install the version that the ledger's nodes run, or a later one";

@@ -1,34 +1,12 @@
 //! What became of a write that returned an error.
 
-use crate::code::ErrorCode;
 use crate::error::{Error, VerificationError};
-use crate::wire::{Outcome, Problem};
-
-impl Problem {
-    /// What became of the write, or of the line of an upload, that got this refusal; see [`Error::outcome`].
-    #[must_use]
-    pub fn outcome(&self) -> Outcome {
-        match (self.error_code(), self.current_index) {
-            // The first events of a stream's request are in the ledger.
-            (Some(ErrorCode::IdempotencyMismatch), Some(_)) if self.first_outcome.is_none() => {
-                Outcome::Unknown
-            }
-            (Some(ErrorCode::NotPublished), Some(_)) | (Some(ErrorCode::Erased), None) => {
-                Outcome::Written
-            }
-            // With an index, `erased` has interrupted the events of a stream.
-            (Some(ErrorCode::Erased), Some(_)) => Outcome::Unknown,
-            // A node that is busy or broken has not looked up whether an earlier call used the idempotency key.
-            _ if matches!(self.status, 408 | 429 | 500 | 502..) => Outcome::Unknown,
-            _ => Outcome::NotWritten,
-        }
-    }
-}
+use crate::wire::Outcome;
 
 impl Error {
     /// What became of the put, delete, transaction or append that returned this error. It is unverified.
     ///
-    /// Each line of an upload has [its own](Problem::outcome).
+    /// Each line of an upload has [its own](crate::wire::Problem::outcome).
     ///
     /// ```no_run
     /// use scribe_client::{Client, Outcome};

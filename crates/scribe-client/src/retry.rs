@@ -111,7 +111,7 @@ impl Failure {
     pub(crate) fn transport(error: TransportError) -> Failure {
         let effect = match error {
             TransportError::Connect(_) | TransportError::Certificate(_) => Effect::None,
-            TransportError::Broken(_) | TransportError::TimedOut { .. } => Effect::Unknown,
+            _ => Effect::Unknown,
         };
         Failure {
             // A retry gets the same certificate.
@@ -341,11 +341,9 @@ mod tests {
 
         // A proxy's status does not say what its node did.
         let proxy = || {
-            let problem = Problem {
-                kind: "about:blank".to_owned(),
-                code: "status_503".to_owned(),
-                ..Problem::new(ErrorCode::Unavailable, "upstream connect error")
-            };
+            let mut problem = Problem::new(ErrorCode::Unavailable, "upstream connect error");
+            problem.kind = "about:blank".to_owned();
+            problem.code = "status_503".to_owned();
             Err(Failure::refused(problem, None))
         };
         check(UNSAFE, &[proxy, ok], "unknown under nothing, 1").await;
@@ -430,15 +428,13 @@ mod tests {
         let all = from_node.chain(newer).chain(proxies.map(|status| (status, None)));
         let answers: Vec<String> = all
             .map(|(status, code)| {
-                let problem = Problem {
-                    status,
-                    kind: match code {
+                let mut problem = Problem::new(ErrorCode::Internal, "refused");
+problem.status = status;
+problem.kind = match code {
                         Some(code) => format!("urn:scribe-ledger:problem:{code}"),
                         None => "about:blank".to_owned(),
-                    },
-                    code: code.map_or_else(|| format!("status_{status}"), str::to_owned),
-                    ..Problem::new(ErrorCode::Internal, "refused")
-                };
+                    };
+problem.code = code.map_or_else(|| format!("status_{status}"), str::to_owned);
                 let ends_upload = problem.error_code().is_some_and(ErrorCode::ends_upload);
                 let failure = Failure::refused(problem, None);
                 format!(

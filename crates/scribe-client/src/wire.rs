@@ -3,7 +3,7 @@
 //! These types are the contract: a member keeps its name and meaning for ever. A request with unknown members is
 //! refused; an answer may gain members, which older clients ignore. UTF-8 bytes are in `key`, `value`, `author`,
 //! others in `key_base64` and so on, as standard base64 with padding. Hashes are lowercase hex, times are milliseconds
-//! since 1970-01-01 UTC. Nothing here is verified: see [`crate::verify`].
+//! since 1970-01-01 UTC. Nothing here is verified: `VerifyingClient` does that.
 
 pub mod access;
 mod archive;
@@ -18,6 +18,7 @@ mod forget;
 mod format;
 pub mod json;
 mod not_ready;
+mod operation;
 mod problem;
 mod proof;
 mod query;
@@ -62,7 +63,8 @@ pub use forget::{
 pub use format::{Format, LevelRequest, MemberFormat};
 pub use not_ready::{NotReady, NotReadyCause};
 pub use problem::{Outcome, Problem};
-pub(crate) use proof::WithProof;
+#[doc(hidden)]
+pub use proof::WithProof;
 pub use proof::{HEADER_PROOF_LENGTH, HEADER_PROVE, Proof, ProofConsistency, ProofWanted};
 pub use query::{
     HEADER_NOTE, QueryChart, QueryCounts, QueryEntry, QueryField, QueryGroups, QueryNote,

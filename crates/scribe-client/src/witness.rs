@@ -16,8 +16,9 @@ use scribe_proof::witness::{
 use scribe_proof::{SignedCheckpoint, TreeSize, sha256};
 
 use crate::address::{Address, is_local};
-use crate::client::{Trust, http_client, timed_out, transport};
-use crate::error::{Error, TransportError, with_causes};
+use crate::transport::{
+    SetupError, TransportError, Trust, http_client, timed_out, transport, with_causes,
+};
 
 /// Default for [`Witness::timeout`].
 pub const TIMEOUT: Duration = Duration::from_secs(10);
@@ -125,8 +126,8 @@ impl Witness {
     /// A client of this witness. Nothing is sent. For `https`, the operating system's certificates count.
     ///
     /// # Errors
-    /// [`Error::Transport`] if the HTTP client cannot be made.
-    pub fn new(address: WitnessAddress) -> Result<Witness, Error> {
+    /// [`SetupError::Transport`] if the HTTP client cannot be made.
+    pub fn new(address: WitnessAddress) -> Result<Witness, SetupError> {
         let http = http_client(Trust {
             encrypted: address.url.starts_with("https:"),
             direct: is_local(&address.url),

@@ -137,7 +137,9 @@ impl Client {
     /// # Errors
     /// See [`Error`]. The code is `cluster_refused` if a member is too old, or does not answer.
     pub async fn raise_level(&self, level: u32, dry_run: bool) -> Result<Format, Error> {
-        self.send_change(Call::post("/v1/cluster/level", &LevelRequest { level, dry_run })?).await
+        let mut request = LevelRequest::default();
+        (request.level, request.dry_run) = (level, dry_run);
+        self.send_change(Call::post("/v1/cluster/level", &request)?).await
     }
 
     /// Asks for a change. Not repeated once it may have reached the leader, which refuses a change already made.

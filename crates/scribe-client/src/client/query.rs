@@ -433,5 +433,7 @@ fn tally_of(page: &QueryPage, query: &Query) -> Option<Tally> {
 }
 
 fn refusal(code: ErrorCode, detail: String, hint: &str) -> Error {
-    Error::Server(Box::new(Problem { hint: Some(hint.to_owned()), ..Problem::new(code, detail) }))
+    let mut problem = Problem::new(code, detail);
+    problem.hint = Some(hint.to_owned());
+    Error::Server(Box::new(problem))
 }

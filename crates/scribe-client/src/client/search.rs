@@ -36,11 +36,9 @@ impl Client {
         field: &str,
         time_field: Option<&str>,
     ) -> Result<IndexView, Error> {
-        let request = IndexRequest {
-            prefix: prefix.into(),
-            field: field.into(),
-            time_field: time_field.map(Into::into),
-        };
+        let mut request = IndexRequest::default();
+        (request.prefix, request.field) = (prefix.into(), field.into());
+        request.time_field = time_field.map(Into::into);
         let call = Call::post(INDEXES, &request)?;
         // A second request changes nothing.
         self.call_json(&call, Safety::Read).await

@@ -14,8 +14,9 @@ use tokio_util::task::AbortOnDropHandle;
 use super::ndjson::Lines;
 use super::{Call, Client, Wait};
 use crate::code::ErrorCode;
-use crate::error::{Error, TransportError, with_causes};
+use crate::error::{Error, TransportError};
 use crate::retry::Safety;
+use crate::transport::with_causes;
 use crate::wire::{BulkDone, BulkLine, BulkReply, BulkResult, MEDIA_NDJSON};
 
 /// An upload's parts are shorter than this, in bytes: nginx's default limit for a request body.

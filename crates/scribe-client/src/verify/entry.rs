@@ -174,20 +174,19 @@ mod tests {
             body: b"",
         };
         let bytes = leaf.encode().unwrap();
-        EntryView {
-            key: Some("k".into()),
-            timestamp_ms: 5,
-            prev: PrevView::None,
-            transaction: Some(TransactionPlace { position: 1, length: 2 }),
-            author: Some("me".into()),
-            content_type: Some("text/plain".into()),
-            metadata: pairs.into_iter().collect(),
-            value: Some("v".into()),
-            value_length: 1,
-            leaf_base64: Some(to_base64(&bytes)),
-            salt_base64: Some(to_base64(&salt)),
-            ..EntryView::new(3, Kind::Put, HexHash(leaf_hash(&bytes).0))
-        }
+        let mut entry = EntryView::new(3, Kind::Put, HexHash(leaf_hash(&bytes).0));
+        entry.key = Some("k".into());
+        entry.timestamp_ms = 5;
+        entry.prev = PrevView::None;
+        entry.transaction = Some(TransactionPlace { position: 1, length: 2 });
+        entry.author = Some("me".into());
+        entry.content_type = Some("text/plain".into());
+        entry.metadata = pairs.into_iter().collect();
+        entry.value = Some("v".into());
+        entry.value_length = 1;
+        entry.leaf_base64 = Some(to_base64(&bytes));
+        entry.salt_base64 = Some(to_base64(&salt));
+        entry
     }
 
     #[test]

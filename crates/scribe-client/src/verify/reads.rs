@@ -167,7 +167,7 @@ impl VerifyingClient {
         proof: Option<Proof>,
         known: u64,
     ) -> Result<Vec<Proved>, Error> {
-        let Some(Proof { receipts, consistency }) = proof else {
+        let Some(Proof { receipts, consistency, .. }) = proof else {
             return self.prove(wanted).await;
         };
         if receipts.len() != wanted.len() {

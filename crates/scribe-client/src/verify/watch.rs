@@ -275,8 +275,8 @@ impl Following {
                 return self.told.push_back(Told::new(&view, Some(view.erased_by)));
             }
             WatchEvent::Entry(view) => view.subtype == Some(SystemKind::Erasure as u16),
-            WatchEvent::Progress(_) => false,
             WatchEvent::Erasure(_) => true,
+            _ => false,
         };
         if is_erasure && self.with_erasures {
             self.erasures.push_back(index);

@@ -10,7 +10,7 @@ use crate::code::ErrorCode;
 /// Every `type` of a node's refusals begins with this.
 const PROBLEM_URN: &str = "urn:scribe-ledger:problem:";
 
-/// What became of a write; see [`Error::outcome`](crate::Error::outcome). All clients use these names.
+/// What became of a write; see `Error::outcome`. All clients use these names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -131,6 +131,25 @@ fn first_outcome_schema() -> ObjectBuilder {
 }
 
 impl Problem {
+    /// What became of the write, or of the line of an upload, that got this refusal; see `Error::outcome`.
+    #[must_use]
+    pub fn outcome(&self) -> Outcome {
+        match (self.error_code(), self.current_index) {
+            // The first events of a stream's request are in the ledger.
+            (Some(ErrorCode::IdempotencyMismatch), Some(_)) if self.first_outcome.is_none() => {
+                Outcome::Unknown
+            }
+            (Some(ErrorCode::NotPublished), Some(_)) | (Some(ErrorCode::Erased), None) => {
+                Outcome::Written
+            }
+            // With an index, `erased` has interrupted the events of a stream.
+            (Some(ErrorCode::Erased), Some(_)) => Outcome::Unknown,
+            // A node that is busy or broken has not looked up whether an earlier call used the idempotency key.
+            _ if matches!(self.status, 408 | 429 | 500 | 502..) => Outcome::Unknown,
+            _ => Outcome::NotWritten,
+        }
+    }
+
     /// A problem with its code's status and title.
     #[must_use]
     pub fn new(code: ErrorCode, detail: impl Into<String>) -> Problem {

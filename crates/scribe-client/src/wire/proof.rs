@@ -80,8 +80,10 @@ impl ProofConsistency {
 
 /// The response to a write, with its member `proof`.
 #[derive(Debug, Deserialize)]
-pub(crate) struct WithProof<T> {
+pub struct WithProof<T> {
+    /// The other members.
     #[serde(flatten)]
     pub response: T,
+    /// `None` unless the request asked for a proof, and the node has one.
     pub proof: Option<Proof>,
 }

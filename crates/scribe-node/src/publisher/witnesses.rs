@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use scribe_client::transport::SetupError;
 use scribe_client::witness::{NoCosignature, Witness, WitnessAddress, for_witnesses};
 use scribe_proof::checkpoint::{Checkpoint, SignedCheckpoint};
 use scribe_proof::consistency;
@@ -80,7 +81,7 @@ enum NotNow {
 impl ExternalWitness {
     /// # Errors
     /// The HTTP client cannot be made.
-    pub(crate) fn new(address: WitnessAddress) -> Result<ExternalWitness, scribe_client::Error> {
+    pub(crate) fn new(address: WitnessAddress) -> Result<ExternalWitness, SetupError> {
         let timeout = Duration::from_millis(limits::WITNESS_TIMEOUT_MS);
         Ok(ExternalWitness {
             client: Witness::new(address)?.timeout(timeout),

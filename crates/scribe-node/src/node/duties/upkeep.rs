@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use prost::Message as _;
-use scribe_client::Client;
+use scribe_client::address::is_local;
+use scribe_client::transport::{Trust, http_client};
+use scribe_client::wire::{self, Members};
 use scribe_proof::leaf::SystemKind;
 use tokio::time::Instant;
 
@@ -28,6 +30,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const SEED_INTERVAL: Duration = Duration::from_millis(200);
 /// Pause between two searches for members that may have moved, and longest time for one.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(3);
+/// The response is not authenticated, so its length is limited.
+const MEMBERS_LENGTH_MAX: usize = scribe_client::limits::MIB;
 const CALL: Wait = Wait::Deadline(Duration::from_secs(2));
 /// A leader first waits for the members to catch up.
 const PROMOTE_CALL: Wait = Wait::Deadline(Duration::from_secs(5));
@@ -195,13 +199,27 @@ async fn search(node: &Node, id: NodeId) -> Option<()> {
     if node.inner.members.ask_status(id).await.is_ok() {
         return None;
     }
-    let client = Client::new(format!("http://{}", known.http_addr)).ok()?;
-    let asked = tokio::time::timeout(SEARCH_INTERVAL, client.members()).await;
-    let mut members = asked.ok()?.ok()?.into_iter();
+    let asked = tokio::time::timeout(SEARCH_INTERVAL, members_at(&known.http_addr)).await;
+    let mut members = asked.ok()??.members.into_iter();
     let raft_addr = members.find(|member| member.node_id == id)?.raft_addr;
     let address = PeerAddress { raft_addr, ..known };
     let own = node.base().consensus.node_id();
     node.inner.members.update_address(own, id, address).await.ok()
+}
+
+/// Sends one request, because the next search repeats it.
+async fn members_at(http_addr: &str) -> Option<Members> {
+    let url = format!("http://{http_addr}/v1/cluster/members");
+    let http = http_client(Trust { direct: is_local(&url), ..Trust::default() }).ok()?;
+    let mut response = http.get(url).send().await.ok()?.error_for_status().ok()?;
+    let mut body = Vec::new();
+    while let Some(chunk) = response.chunk().await.ok()? {
+        if body.len() + chunk.len() > MEMBERS_LENGTH_MAX {
+            return None;
+        }
+        body.extend_from_slice(&chunk);
+    }
+    wire::json::from_slice(&body).ok()
 }
 
 fn new_address(node_id: NodeId, address: PeerAddress) -> AdminRequest {
