@@ -49,6 +49,23 @@ const COMPONENTS: [&str; 10] = [
 ];
 const BELOW_COMPONENTS: [&str; 3] = ["base", "options", "error"];
 
+/// The layers of `sources/` from top to bottom, each with its files and directories.
+const SOURCE_LAYERS: &[&[&str]] = &[
+    &["advice", "check", "preview"],
+    &["sender", "skipped_files"],
+    &["adoption", "decision", "other_sources"],
+    &["commit"],
+    &["matching", "spellings"],
+    &["settings"],
+    &["source", "logs"],
+    &["files", "file_keys"],
+    &["row_keys", "key_map"],
+    &["remote", "rehearsal"],
+    &["ledger"],
+    &["position", "equality"],
+    &["status", "error", "private_hash"],
+];
+
 /// The only circles, both small and natural: an error with the errors of its modules, and notes with signatures.
 const CIRCLES: [&[&str]; 2] =
     [&["cosignature", "key", "note"], &["answer", "error", "inclusion", "receipt"]];
@@ -101,6 +118,28 @@ fn a_component_knows_only_what_is_below_it() {
         for (to, name) in uses.into_iter().filter(|(to, _)| is_in_node(to)) {
             // `None`, which is above all components, is less than each place.
             if place(&to) < place(&from) {
+                broken.at(&house.files[&from], 1, format!("uses `{name}` of `{}`", to.join("::")));
+            }
+        }
+    }
+    broken.check();
+}
+
+#[test]
+fn a_layer_of_the_sender_knows_only_what_is_below_it() {
+    let mut broken = Report::new(&format!(
+        "sources/ has the layers {SOURCE_LAYERS:?}, and each uses only those after it: move the definition down"
+    ));
+    let house = House::of("crates/scribe-ship/src");
+    let layer = |module: &Module| {
+        let name = module.get(1).filter(|_| module[0] == "sources")?;
+        let layer = SOURCE_LAYERS.iter().position(|names| names.contains(&name.as_str()));
+        Some(layer.unwrap_or_else(|| panic!("`sources::{name}` has no layer: tell this test")))
+    };
+    for (from, uses) in house.arrows() {
+        let Some(own) = layer(&from) else { continue };
+        for (to, name) in uses {
+            if layer(&to).is_some_and(|used| used < own) {
                 broken.at(&house.files[&from], 1, format!("uses `{name}` of `{}`", to.join("::")));
             }
         }

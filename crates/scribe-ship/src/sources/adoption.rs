@@ -8,17 +8,17 @@ use std::collections::{HashMap, HashSet};
 use scribe_client::ErrorCode;
 use scribe_convert::shell_word;
 
-use super::batches::Committer;
+use super::commit::batches::Committer;
 use super::error::Error;
+use super::files::listing::{FileListing, shown};
+use super::files::reading::{Events, Progress};
+use super::files::snapshot::Snapshot;
+use super::files::survey::{Depth, SurveyedFile};
 use super::ledger::{History, Order};
-use super::listing::{FileListing, shown};
 use super::position::{Batch, Number, Span};
-use super::reading::{Events, Progress};
 use super::row_keys::{KeyHash, KeylessRows, KnownKeys, key_of, numbered};
-use super::snapshot::Snapshot;
 use super::source::{Identity, Source};
 use super::status::count_of;
-use super::survey::{Depth, SurveyedFile};
 
 /// The earlier rows whose keys are found so far.
 #[derive(Default)]

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use scribe_events::input::InputFormat;
 
 use super::error::Error;
-use super::format::SourceSettings;
+use super::files::listing::{is_stream, pattern};
 use super::ledger::Ledger;
-use super::listing::{is_stream, pattern};
 use super::position::{Header, NAME_LENGTH_MAX};
+use super::settings::format::SourceSettings;
 use super::source::Source;
 use super::status::Status;
 use crate::kinds::Kind;

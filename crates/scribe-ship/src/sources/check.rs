@@ -6,22 +6,23 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::catalog::KnownPosition;
-use super::compare::Comparison;
 use super::decision::{Action, Decision};
 use super::equality::digest_of;
 use super::error::{Error, FileProblem, ProblemKind};
+use super::files::listing::{FileListing, shown};
+use super::files::reading::{Events, Progress};
+use super::files::snapshot::Snapshot;
+use super::files::survey::{Depth, SurveyedFile};
 use super::ledger::{History, Order};
-use super::listing::{FileListing, private_hash, shown};
+use super::logs::catalog::KnownPosition;
+use super::logs::compare::Comparison;
+use super::logs::walk::Overlap;
 use super::matching::Fate;
 use super::position::{Batch, Gap, Number, Position, State};
-use super::reading::{Events, Progress};
+use super::private_hash::private_hash;
 use super::row_keys::KeylessRows;
-use super::snapshot::Snapshot;
 use super::source::{Identity, Source};
 use super::status::count_of;
-use super::survey::{Depth, SurveyedFile};
-use super::walk::Overlap;
 
 /// A follower has sent each line that is older than this.
 const FOLLOWER_LAG: Duration = Duration::from_secs(3);

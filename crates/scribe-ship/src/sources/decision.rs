@@ -2,14 +2,14 @@
 
 use scribe_events::input::InputFormat;
 
-use super::edits::Relation;
 use super::error::{Error, FileProblem, ProblemKind};
-use super::listing::FileListing;
+use super::files::listing::FileListing;
+use super::files::reading::{Events, Progress};
+use super::files::survey::SurveyedFile;
+use super::logs::edits::Relation;
 use super::matching::RowMatches;
 use super::position::Number;
-use super::reading::{Events, Progress};
 use super::source::{Identity, Source};
-use super::survey::SurveyedFile;
 
 pub(super) enum Action {
     /// Send the events after those of the file's position, except for those that it shares with other files.

@@ -7,7 +7,7 @@ use std::fmt;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::listing::private_hash;
+use super::private_hash::private_hash;
 
 /// Deeper values are compared by their bytes, which bounds the recursion.
 const DEPTH_MAX: u32 = 64;

@@ -7,19 +7,19 @@ use scribe_events::input::InputFormat;
 use scribe_events::review::excerpt;
 
 use super::error::{Error, FileProblem, ProblemKind};
-use super::listing::private_hash;
-use super::reading::Event;
+use super::files::reading::Event;
+use super::files::spool::Spool;
+use super::private_hash::private_hash;
 use super::row_keys::{KEYS_MAX, KeyHash, fields_of, hash_of};
-use super::spool::Spool;
 
 /// Repeated keys are searched in so many passes, each of which sorts a part of the keys.
 const SORT_PASSES: u8 = 8;
 
 /// The place of a row in its file, from 0.
-pub(super) type RowIndex = usize;
+pub(crate) type RowIndex = usize;
 
 #[derive(Default)]
-pub(super) struct FileKeys {
+pub(crate) struct FileKeys {
     /// A [`SurveyedRow`] for each row. Sending takes the key from here, because finding it costs more than the rest of that work.
     rows: Spool<25>,
     /// The keys that have several rows.

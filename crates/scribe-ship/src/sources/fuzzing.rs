@@ -2,7 +2,7 @@
 
 use std::io::{BufReader, Cursor};
 
-use super::lines::{EventEnd, Lines};
+use super::files::lines::{EventEnd, Lines};
 use super::position::{Gap, Header, Start};
 use super::row_keys::{KnownKeys, key_of};
 

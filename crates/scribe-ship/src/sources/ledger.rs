@@ -8,8 +8,8 @@ use scribe_proof::{Hash, Leaf, Opening, Receipt, commitment};
 
 use super::equality::{RowDigest, digest_of};
 use super::error::Error;
-use super::listing::private_hash;
 use super::position::{Batch, Header, Position, Span};
+use super::private_hash::private_hash;
 
 pub(super) const PENDING_LENGTH_MAX: usize = 8 * MIB;
 /// Stands for the first entry of a file that waits for its transaction. No ledger reaches it, nor does a dry run.
@@ -72,13 +72,13 @@ impl Commitment {
 }
 
 /// The first and the last event of an earlier file, unless they are erased.
-pub(super) struct Ends {
+pub(crate) struct Ends {
     pub(super) first: Option<EndEvent>,
     pub(super) last: Option<EndEvent>,
 }
 
 /// An event that is looked for in each line of a new file. A commitment for each line would cost more than the load.
-pub(super) enum EndEvent {
+pub(crate) enum EndEvent {
     /// Its private hash: this process has read it.
     Read(u64),
     Stored {
@@ -143,7 +143,7 @@ impl StoredEvent {
 }
 
 #[derive(Default, Clone, Copy)]
-pub(super) struct RowCounts {
+pub(crate) struct RowCounts {
     pub(super) equal: u64,
     pub(super) differing: u64,
     /// The stored row is erased, or `--from-end` has left it out.
@@ -151,7 +151,7 @@ pub(super) struct RowCounts {
 }
 
 /// Compares rows with stored ones, many in each request.
-pub(super) struct RowComparer<'a> {
+pub(crate) struct RowComparer<'a> {
     ledger: &'a dyn Ledger,
     rows: Vec<Vec<u8>>,
     places: Vec<Span>,
@@ -215,7 +215,7 @@ pub struct Transaction<'a> {
 }
 
 /// What a transaction has of one file, in the order of its fields.
-pub(super) struct Part<'a> {
+pub(crate) struct Part<'a> {
     /// Key and value.
     pub(super) gap: Option<(String, Vec<u8>)>,
     /// The hashes of the entries' row keys.
@@ -235,7 +235,7 @@ impl Part<'_> {
     }
 }
 
-pub(super) struct ConditionalPut {
+pub(crate) struct ConditionalPut {
     pub(super) key: String,
     pub(super) value: Vec<u8>,
     /// The index of the key's newest version; `None` if it must have none.
@@ -313,7 +313,7 @@ pub trait Ledger {
 }
 
 /// The versions of a key, page by page. Pages grow, because many readers need only the first versions.
-pub(super) struct History<'a> {
+pub(crate) struct History<'a> {
     ledger: &'a dyn Ledger,
     key: String,
     indexes: Range<u64>,
@@ -368,7 +368,7 @@ impl<'a> History<'a> {
 }
 
 /// Where the events of one position are, in the order of its file.
-pub(super) struct Spans<'a> {
+pub(crate) struct Spans<'a> {
     header: &'a Header,
     history: History<'a>,
     /// The remaining spans of the version that was read last, and whether they were sent from another file.

@@ -16,16 +16,16 @@ use scribe_convert::shell_word;
 use super::equality::{RowDigest, digest_of};
 use super::error::Error;
 use super::file_keys::{FileKeys, RowIndex, index_of};
+use super::files::reading::{Event, Events, Progress};
+use super::files::survey::{SurveyedFile, WholeFile};
 use super::ledger::{PENDING_LENGTH_MAX, StoredEvent};
 use super::position::Batch;
-use super::reading::{Event, Events, Progress};
 use super::row_keys::{KeyHash, numbered};
 use super::source::Source;
-use super::survey::{SurveyedFile, WholeFile};
 
 /// What becomes of a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) enum Fate {
+pub(crate) enum Fate {
     New,
     /// The ledger has an equal row.
     Stored,
@@ -39,7 +39,7 @@ pub(super) enum Fate {
 
 /// What the ledger has of one file's rows.
 #[derive(Default)]
-pub(super) struct RowMatches {
+pub(crate) struct RowMatches {
     pub(super) fates: Vec<Fate>,
     /// The hashes of the new rows that are not the first occurrence of their key.
     later: HashMap<RowIndex, KeyHash>,
@@ -238,7 +238,7 @@ impl Matcher<'_, '_> {
                 {
                     return Err(Error::unfit(
                         "its last row has no line end, and differs from the stored row with its --row-key, so it may be cut off",
-                        super::survey::LINE_END_HINT,
+                        super::files::survey::LINE_END_HINT,
                     ));
                 }
             }

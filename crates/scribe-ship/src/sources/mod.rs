@@ -10,70 +10,55 @@
 //! An export is a set of rows, which may come in any order. With a row key, the source stores a hash of each key, and
 //! compares a row only with the stored rows of its key.
 //!
+//! Each line of this table uses only the lines below it.
+//!
 //! ```text
-//! format.rs     how the files are split, and whether they need a row key; advice.rs is for a command without a source
-//! kind_rules.rs what --kind adds to that
-//! sender.rs     one pass over the files: in which order, and which gaps; verdicts.rs has the files that it leaves alone
-//! transfer.rs   sends one file; ahead.rs reads it, and batches.rs makes the transactions
-//! check.rs      --check
-//! preview.rs    --dry-run: the sender on the ledger of rehearsal.rs
-//! decision.rs   what these three ask: whether a file is sent, is a copy, waits or is held back
-//! row_keys.rs   --row-key; adoption.rs gives a key to a source that has sent rows without one
-//! key_map.rs    the keys of a source in memory
-//! file_keys.rs  the keys of one file, in the lists of spool.rs; spellings.rs finds rewritten ones
-//! matching.rs   which rows of a file are stored; equality.rs says when two rows are equal
-//! source.rs     which position a file belongs to; compare.rs compares it with one
-//! edits.rs      which events a new file shares with an earlier one; samples.rs and walk.rs look for them
-//! handmade.rs   files that are named after a log, but that no rotation has made
-//! catalog.rs    the positions in memory; other_sources.rs asks those of other sources
-//! survey.rs     a file's length and faults, before it is sent
-//! reading.rs    the events of a file, from any place; lines.rs and snapshot.rs are below it
-//! listing.rs    which files there are
-//! ledger.rs     what a source needs of a ledger; remote.rs asks a node
-//! position.rs   the stored format
+//! check.rs, preview.rs   --check and --dry-run; advice.rs is for a command without a source
+//! sender.rs              one pass over the files; skipped_files.rs has those that it leaves alone
+//! decision.rs            whether a file is sent, is a copy, waits or is held back
+//! adoption.rs            gives a row key to a source that has sent rows without one
+//! other_sources.rs       whether another source has sent these files
+//! commit/                sends the new events of one file, in transactions with its position
+//! matching.rs            which rows of a file are stored; spellings.rs finds rewritten keys
+//! settings/              how the files are split, and whether they need a row key
+//! source.rs, logs/       which position a file belongs to, and which events it shares with earlier files
+//! files/, file_keys.rs   which files there are, and their events, faults and row keys
+//! row_keys.rs            --row-key; key_map.rs holds the keys in memory
+//! remote.rs              asks a node; rehearsal.rs keeps the writes of a dry run in memory
+//! ledger.rs              what a source needs of a ledger
+//! position.rs            the stored records; equality.rs says when two rows are equal
+//! status.rs, error.rs    what a source reports
 //! ```
 //!
 //! All of it blocks, and runs on a thread of its own.
 
 mod adoption;
 pub mod advice;
-mod ahead;
-mod batches;
-mod catalog;
 pub mod check;
-mod compare;
+mod commit;
 mod decision;
-mod edits;
 pub mod equality;
 pub mod error;
 mod file_keys;
-mod format;
+mod files;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
-mod handmade;
 mod key_map;
-mod kind_rules;
 pub mod ledger;
-mod lines;
-mod listing;
+mod logs;
 mod matching;
 mod other_sources;
 pub mod position;
 pub mod preview;
-mod reading;
+mod private_hash;
 mod rehearsal;
 pub mod remote;
 pub mod row_keys;
-mod samples;
 pub mod sender;
+mod settings;
 mod skipped_files;
-mod snapshot;
 pub mod source;
 mod spellings;
-mod spool;
 pub mod status;
-mod survey;
 #[cfg(test)]
 mod tests;
-mod transfer;
-mod walk;

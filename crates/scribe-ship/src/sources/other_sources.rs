@@ -1,16 +1,16 @@
 //! A mistyped name makes a new source, which would send all files again. So a new source looks at the others first.
 
-use super::catalog::Catalog;
-use super::compare::{Comparer, SHARED_EVENTS_MAX};
 use super::error::Error;
+use super::files::listing::{FileListing, shown};
+use super::files::reading::{Events, Progress};
+use super::files::snapshot::Snapshot;
+use super::files::survey::Depth;
 use super::ledger::{RowComparer, RowCounts};
-use super::listing::{FileListing, shown};
+use super::logs::catalog::Catalog;
+use super::logs::compare::{Comparer, SHARED_EVENTS_MAX};
 use super::position::Header;
-use super::reading::{Events, Progress};
 use super::row_keys::{KnownKeys, key_of};
-use super::snapshot::Snapshot;
 use super::source::Source;
-use super::survey::Depth;
 
 impl Source<'_> {
     /// # Errors

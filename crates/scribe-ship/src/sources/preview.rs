@@ -5,9 +5,9 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::error::{Error, ProblemKind};
-use super::listing::{ListedFile, shown};
+use super::files::listing::{ListedFile, shown};
+use super::files::reading::is_document;
 use super::position::Gap;
-use super::reading::is_document;
 use super::rehearsal::Rehearsal;
 use super::sender::Sender;
 use super::skipped_files::Reason;

@@ -10,7 +10,7 @@ use std::ops::Range;
 use super::equality::{RowDigest, digest_of};
 use super::error::Error;
 use super::ledger::{Commit, Commitment, Ledger, Order, Part, StoredEvent, Transaction, Version};
-use super::listing::private_hash;
+use super::private_hash::private_hash;
 
 /// The index of the first entry in memory. No real ledger reaches it.
 const FIRST_INDEX: u64 = 1 << 62;

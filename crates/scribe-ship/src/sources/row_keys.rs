@@ -79,7 +79,7 @@ pub(super) fn ends_in_key(row: &[u8], names: &[String]) -> bool {
 
 /// All keys of a source.
 #[derive(Default)]
-pub(super) struct KnownKeys {
+pub(crate) struct KnownKeys {
     /// The index of each row's first entry.
     indexes: KeyMap,
     /// The few rows that are stored in pieces, by that index.

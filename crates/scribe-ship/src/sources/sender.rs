@@ -11,22 +11,22 @@ use std::time::{Duration, Instant};
 
 use scribe_events::compressed_files::without_ending;
 
-use super::ahead::FileEnd;
-use super::batches::{Committer, Update};
-use super::compare::SHARED_EVENTS_MAX;
+use super::commit::ahead::FileEnd;
+use super::commit::batches::{Committer, Update};
+use super::commit::transfer::{Report, Transfer};
 use super::decision::{Action, Decision};
 use super::error::{Error, FileProblem, ProblemKind};
-use super::listing::{FileId, FileListing, ListedFile, shown};
+use super::files::listing::{FileId, FileListing, ListedFile, shown};
+use super::files::reading::{Progress, is_document};
+use super::files::snapshot::Snapshot;
+use super::files::survey::{Depth, SurveyedFile};
+use super::logs::compare::SHARED_EVENTS_MAX;
+use super::logs::walk::Overlap;
 use super::matching::RowMatches;
 use super::position::{Gap, GapKind, Number, Position, Stamp, State};
-use super::reading::{Progress, is_document};
 use super::skipped_files::{Reason, SkippedFiles};
-use super::snapshot::Snapshot;
 use super::source::{Identity, Source};
 use super::status::count_of;
-use super::survey::{Depth, SurveyedFile};
-use super::transfer::{Report, Transfer};
-use super::walk::Overlap;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A pass that finds nothing is followed by a longer pause if it was costly, as over a directory of many files.

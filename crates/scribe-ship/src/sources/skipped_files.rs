@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::error::FileProblem;
-use super::listing::{FileListing, ListedFile};
+use super::files::listing::{FileListing, ListedFile};
 use super::position::{Number, Stamp};
 use super::source::Source;
 

@@ -3,7 +3,7 @@
 //! 1. A file with a position's inode, birth, size and time of change is that position's, and is not read.
 //! 2. A log with that inode that has grown is the same if its first and its last known events are.
 //! 3. Any other file is compared with each candidate in all its events. Name and first event only choose the candidates.
-//!    A file that none has is searched for the events of an earlier file (`edits.rs`).
+//!    A file that none has is searched for the events of an earlier file (`logs/edits.rs`).
 //! 4. Where erasures have left nothing to compare, lengths must fit, and so must inode, name or time.
 //!
 //! A source with a row key needs only the first rule, because it reads any other file from its first row.
@@ -13,18 +13,18 @@ use std::path::{Path, PathBuf};
 
 use scribe_events::input::InputFormat;
 
-use super::catalog::{Catalog, FirstEvent, KnownPosition};
-use super::compare::{Comparer, Comparison, SHARED_EVENTS_MAX};
 use super::error::{Error, FileProblem, ProblemKind};
+use super::files::listing::{FileId, FileListing, ListedFile, Lister, is_in_place, shown};
+use super::files::reading::{Events, Progress, splitting};
+use super::files::snapshot::Snapshot;
+use super::files::survey::{Depth, FileLength, SurveyedFile};
 use super::ledger::Ledger;
-use super::listing::{FileId, FileListing, ListedFile, Lister, is_in_place, shown};
+use super::logs::catalog::{Catalog, FirstEvent, KnownPosition};
+use super::logs::compare::{Comparer, Comparison, SHARED_EVENTS_MAX};
+use super::logs::samples::{SampleCache, Walker};
 use super::position::{Batch, Gap, GapKind, Header, Number, Position, State};
-use super::reading::{Events, Progress, splitting};
 use super::row_keys::{KnownKeys, key_of, numbered};
-use super::samples::{SampleCache, Walker};
-use super::snapshot::Snapshot;
 use super::status::{Status, count_of};
-use super::survey::{Depth, FileLength, SurveyedFile};
 use crate::kinds::Kind;
 
 pub struct Source<'a> {
@@ -50,7 +50,7 @@ pub struct Source<'a> {
     pub(super) lister: Lister,
 }
 
-pub(super) enum Identity {
+pub(crate) enum Identity {
     /// The position was last read from this very file, which still has the events up to this place.
     Own(Number, Progress),
     /// As far as both reach, the file has the events of this position.
@@ -80,7 +80,7 @@ enum FileMatch {
 
 /// The files of a listing that have content, or had it.
 #[derive(Default)]
-pub(super) struct SortedFiles<'a> {
+pub(crate) struct SortedFiles<'a> {
     /// Each with the position that was last read from it, in the order of the positions.
     pub(super) with_position: Vec<(Number, &'a ListedFile)>,
     /// Oldest first.
@@ -208,7 +208,7 @@ impl<'a> Source<'a> {
         let is_known = |argument: &PathBuf| {
             let path = std::path::absolute(argument).unwrap_or_default();
             self.catalog.len() > 0
-                && super::listing::pattern(argument).is_some()
+                && super::files::listing::pattern(argument).is_some()
                 && !seems_mistyped()
                 || self
                     .catalog

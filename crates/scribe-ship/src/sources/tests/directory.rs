@@ -15,7 +15,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use crate::sources::listing::nanoseconds;
+use crate::sources::files::listing::nanoseconds;
 use crate::sources::position::Stamp;
 
 thread_local! {

@@ -6,13 +6,13 @@ use scribe_client::wire::{RECEIPTS_MAX, event_content_type};
 use scribe_events::input::InputFormat;
 
 use super::batches::BATCH_LENGTH_MAX;
-use super::error::Error;
-use super::reading::{Event, Events, Progress};
-use super::survey::SurveyedFile;
+use crate::sources::error::Error;
+use crate::sources::files::reading::{Event, Events, Progress};
+use crate::sources::files::survey::SurveyedFile;
 
 /// What follows the last event that a file had to send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum FileEnd {
+pub(crate) enum FileEnd {
     Nothing,
     UnfinishedLine,
     /// NFS shows zeros for bytes that have not arrived, and can fill them in without a change of the stamp.
@@ -21,13 +21,13 @@ pub(super) enum FileEnd {
     },
 }
 
-pub(super) enum Next {
+pub(crate) enum Next {
     /// With its content type, if it was read ahead.
     Event(Event, Option<&'static str>),
     End(FileEnd),
 }
 
-pub(super) struct ReadAhead<'a> {
+pub(crate) struct ReadAhead<'a> {
     file: &'a SurveyedFile,
     events: Events<'a>,
     /// Only the last one can be an end or an error.
@@ -35,7 +35,7 @@ pub(super) struct ReadAhead<'a> {
 }
 
 impl<'a> ReadAhead<'a> {
-    pub(super) fn open(
+    pub(crate) fn open(
         file: &'a SurveyedFile,
         format: &InputFormat,
         from: Progress,
@@ -44,12 +44,12 @@ impl<'a> ReadAhead<'a> {
         Ok(ReadAhead { file, events, ahead: VecDeque::new() })
     }
 
-    pub(super) fn read(&mut self) -> Result<Next, Error> {
+    pub(crate) fn read(&mut self) -> Result<Next, Error> {
         self.ahead.pop_front().unwrap_or_else(|| self.read_from_file())
     }
 
     /// Reads on until a batch is ahead.
-    pub(super) fn read_batch(&mut self) {
+    pub(crate) fn read_batch(&mut self) {
         let length = |next: &Result<Next, Error>| match next {
             Ok(Next::Event(event, _)) => event.bytes.len(),
             Ok(Next::End(_)) | Err(_) => BATCH_LENGTH_MAX,

@@ -5,52 +5,52 @@ use scribe_events::review::{ContentCounts, excerpt};
 
 use super::ahead::{FileEnd, Next, ReadAhead};
 use super::batches::{Committer, QueuedEvent, Update};
-use super::error::Error;
-use super::file_keys::index_of;
-use super::listing::{FileId, FileListing};
-use super::matching::{Fate, RowMatches};
-use super::position::{Batch, Gap, GapKind, Number, Position, Span, State};
-use super::reading::{Event, Events, Progress, is_document};
-use super::row_keys::KeyHash;
-use super::source::Source;
-use super::survey::SurveyedFile;
-use super::walk::Overlap;
+use crate::sources::error::Error;
+use crate::sources::file_keys::index_of;
+use crate::sources::files::listing::{FileId, FileListing};
+use crate::sources::files::reading::{Event, Events, Progress, is_document};
+use crate::sources::files::survey::SurveyedFile;
+use crate::sources::logs::walk::Overlap;
+use crate::sources::matching::{Fate, RowMatches};
+use crate::sources::position::{Batch, Gap, GapKind, Number, Position, Span, State};
+use crate::sources::row_keys::KeyHash;
+use crate::sources::source::Source;
 
 /// A position with so many spans has about 4 kB.
 const SPANS_MAX: usize = 100;
 
 /// What a sender has read since its last report: in a pass, or in one file of a dry run.
 #[derive(Default)]
-pub(super) struct Report {
+pub(crate) struct Report {
     /// The events of a file that has no position.
-    pub(super) events: u64,
+    pub(crate) events: u64,
     /// The new events.
-    pub(super) contents: ContentCounts,
+    pub(crate) contents: ContentCounts,
     /// The beginning of the first new event.
-    pub(super) first: Option<String>,
-    pub(super) warnings: Vec<String>,
+    pub(crate) first: Option<String>,
+    pub(crate) warnings: Vec<String>,
 }
 
-pub(super) struct Transfer<'t, 'a> {
-    pub(super) source: &'t mut Source<'a>,
-    pub(super) committer: &'t mut Committer,
-    pub(super) listing: &'t FileListing,
-    pub(super) file: &'t SurveyedFile,
+pub(crate) struct Transfer<'t, 'a> {
+    pub(crate) source: &'t mut Source<'a>,
+    pub(crate) committer: &'t mut Committer,
+    pub(crate) listing: &'t FileListing,
+    pub(crate) file: &'t SurveyedFile,
     /// That of the file's position, or the next one.
-    pub(super) number: Number,
+    pub(crate) number: Number,
     /// Has what stays the same in the position's later versions.
-    pub(super) position: Position,
+    pub(crate) position: Position,
     /// After the events that are in the ledger.
-    pub(super) sent: Progress,
+    pub(crate) sent: Progress,
     /// The events that the ledger has from another file.
-    pub(super) shared: Overlap,
-    pub(super) matches: RowMatches,
+    pub(crate) shared: Overlap,
+    pub(crate) matches: RowMatches,
     /// The run will end without the file's last line. Known only when the file is read to its end.
-    pub(super) has_pending_line: bool,
+    pub(crate) has_pending_line: bool,
     /// The file is compressed, or is a document that was never seen to grow.
-    pub(super) is_written_once: bool,
+    pub(crate) is_written_once: bool,
     /// Bytes of the files that come after this one in the pass.
-    pub(super) later_bytes: u64,
+    pub(crate) later_bytes: u64,
 }
 
 /// Events that are read and not sent.
@@ -63,7 +63,7 @@ struct Queue {
 }
 
 impl Transfer<'_, '_> {
-    pub(super) fn send(mut self, report: &mut Report) -> Result<FileEnd, Error> {
+    pub(crate) fn send(mut self, report: &mut Report) -> Result<FileEnd, Error> {
         let file = self.file;
         let has_more = file.whole.as_ref().is_none_or(|whole| {
             whole.has_unfinished_line || file.length().bytes > self.sent.cursor().bytes
@@ -90,7 +90,7 @@ impl Transfer<'_, '_> {
     }
 
     /// Writes a position after all events of the file, without them.
-    pub(super) fn skip(mut self) -> Result<(), Error> {
+    pub(crate) fn skip(mut self) -> Result<(), Error> {
         let Some(whole) = &self.file.whole else { return Ok(()) };
         if self.source.has_row_key() {
             let mut rows = Vec::new();

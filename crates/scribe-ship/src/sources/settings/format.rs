@@ -11,17 +11,18 @@ use scribe_events::text::{self, Scrutiny};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use super::equality::Fields;
-use super::error::Error;
-use super::ledger::Ledger;
-use super::listing::{ListedFile, private_hash, shown};
-use super::position::Header;
-use super::reading::{Events, Progress, has_table_name, is_document, splitting};
-use super::row_keys::fields_of;
-use super::snapshot::Snapshot;
-use super::source::Source;
-use super::survey::Depth;
 use crate::kinds::Form;
+use crate::sources::equality::Fields;
+use crate::sources::error::Error;
+use crate::sources::files::listing::{ListedFile, shown};
+use crate::sources::files::reading::{Events, Progress, has_table_name, is_document, splitting};
+use crate::sources::files::snapshot::Snapshot;
+use crate::sources::files::survey::Depth;
+use crate::sources::ledger::Ledger;
+use crate::sources::position::Header;
+use crate::sources::private_hash::private_hash;
+use crate::sources::row_keys::fields_of;
+use crate::sources::source::Source;
 
 /// The value of `--row-key` for files that never overlap.
 const NO_ROW_KEY: &str = "none";
@@ -30,17 +31,17 @@ const ANY_FIELDS: &str = "FIELDS";
 
 /// What each record of a source says about it.
 #[derive(Deserialize)]
-pub(super) struct SourceSettings {
-    pub(super) stream: String,
+pub(crate) struct SourceSettings {
+    pub(crate) stream: String,
     splitting: String,
     #[serde(default)]
-    pub(super) row_key: Vec<String>,
-    pub(super) log_kind: Option<String>,
+    pub(crate) row_key: Vec<String>,
+    pub(crate) log_kind: Option<String>,
 }
 
 impl SourceSettings {
     /// `None` for a new source, and for records that loading the source will reject.
-    pub(super) fn of(
+    pub(crate) fn of(
         ledger: &dyn Ledger,
         header: &Header,
     ) -> Result<Option<SourceSettings>, Error> {
@@ -49,7 +50,7 @@ impl SourceSettings {
     }
 
     /// From the first of these keys that exists.
-    pub(super) fn in_first_of(
+    pub(crate) fn in_first_of(
         ledger: &dyn Ledger,
         keys: &[String],
     ) -> Result<Option<SourceSettings>, Error> {
@@ -62,7 +63,7 @@ impl SourceSettings {
     }
 
     /// The names and settings of the sources that send to a stream, except for those that this token cannot read.
-    pub(super) fn of_stream(
+    pub(crate) fn of_stream(
         ledger: &dyn Ledger,
         header: &Header,
     ) -> Result<Vec<(String, SourceSettings)>, Error> {
@@ -84,7 +85,7 @@ impl SourceSettings {
     ///
     /// # Errors
     /// Such a source exists, or the ledger is unreachable.
-    pub(super) fn expect_row_key_of_stream(
+    pub(crate) fn expect_row_key_of_stream(
         ledger: &dyn Ledger,
         header: &Header,
     ) -> Result<(), Error> {

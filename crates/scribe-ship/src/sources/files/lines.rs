@@ -11,7 +11,7 @@ const REMAINDER_LENGTH_MAX: usize = 4 << 20;
 
 /// What ends an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum EventEnd {
+pub(crate) enum EventEnd {
     /// Its line or its record is whole.
     Whole,
     /// It has the greatest length that was asked for, and its line goes on.
@@ -20,14 +20,14 @@ pub(super) enum EventEnd {
     File,
 }
 
-pub(super) struct Line {
-    pub(super) bytes: Vec<u8>,
-    pub(super) ending: EventEnd,
+pub(crate) struct Line {
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) ending: EventEnd,
     /// It is the rest of a line whose beginning is another event.
-    pub(super) is_remainder: bool,
+    pub(crate) is_remainder: bool,
 }
 
-pub(super) struct Lines {
+pub(crate) struct Lines {
     text: Box<dyn BufRead>,
     window: Vec<u8>,
     start: usize,
@@ -40,7 +40,7 @@ pub(super) struct Lines {
 
 impl Lines {
     /// `text` begins at `offset`.
-    pub(super) fn new(
+    pub(crate) fn new(
         text: Box<dyn BufRead>,
         offset: u64,
         is_before_first: bool,
@@ -49,17 +49,17 @@ impl Lines {
         Lines { text, window: Vec::new(), start: 0, offset, is_inside_line, is_before_first }
     }
 
-    pub(super) fn offset(&self) -> u64 {
+    pub(crate) fn offset(&self) -> u64 {
         self.offset
     }
 
     /// Whether the text ends with zeros, which NFS shows for bytes that have not arrived. Only after the last line.
-    pub(super) fn ends_with_zeros(&self) -> bool {
+    pub(crate) fn ends_with_zeros(&self) -> bool {
         self.window.last() == Some(&0)
     }
 
     /// The next line that is not blank, without its line end, or its first `limit` bytes.
-    pub(super) fn read(&mut self, limit: usize) -> io::Result<Option<Line>> {
+    pub(crate) fn read(&mut self, limit: usize) -> io::Result<Option<Line>> {
         while self.is_before_first {
             let zeros = self.window[self.start..].iter().take_while(|byte| **byte == 0).count();
             self.skip(zeros);

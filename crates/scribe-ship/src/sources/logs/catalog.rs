@@ -5,28 +5,29 @@ use std::ops::Range;
 
 use scribe_client::wire::KEYS_GET_MAX;
 
-use super::error::Error;
-use super::ledger::{Commitment, DEFERRED_INDEX, EndEvent, Ends, Ledger, commitments_of};
-use super::listing::{FileId, FileListing, ListedFile, private_hash};
-use super::position::{Header, Number, Position, Start, State};
-use super::reading::Progress;
+use crate::sources::error::Error;
+use crate::sources::files::listing::{FileId, FileListing, ListedFile};
+use crate::sources::files::reading::Progress;
+use crate::sources::ledger::{Commitment, DEFERRED_INDEX, EndEvent, Ends, Ledger, commitments_of};
+use crate::sources::position::{Header, Number, Position, Start, State};
+use crate::sources::private_hash::private_hash;
 
 /// A position, and what this process has learned about its file.
-pub(super) struct KnownPosition {
+pub(crate) struct KnownPosition {
     /// Of its newest version. It is above [`DEFERRED_INDEX`] while that version waits for its transaction.
-    pub(super) index: u64,
-    pub(super) position: Position,
+    pub(crate) index: u64,
+    pub(crate) position: Position,
     /// It ends at the position's cursor.
-    pub(super) progress: Option<Progress>,
-    pub(super) first: FirstEvent,
+    pub(crate) progress: Option<Progress>,
+    pub(crate) first: FirstEvent,
     /// The greatest size that the file was seen with.
-    pub(super) size_seen: u64,
+    pub(crate) size_seen: u64,
     /// Whether the last pass that listed the file found it unchanged and read to its end.
-    pub(super) is_idle: bool,
+    pub(crate) is_idle: bool,
 }
 
 impl KnownPosition {
-    pub(super) fn new(index: u64, position: Position) -> KnownPosition {
+    pub(crate) fn new(index: u64, position: Position) -> KnownPosition {
         let size_seen = position.stamp.size;
         KnownPosition {
             index,
@@ -38,12 +39,12 @@ impl KnownPosition {
         }
     }
 
-    pub(super) fn is_deferred(&self) -> bool {
+    pub(crate) fn is_deferred(&self) -> bool {
         self.index >= DEFERRED_INDEX
     }
 
     /// The private hash of its first event, if this process has read that.
-    pub(super) fn first_hash(&self) -> Option<u64> {
+    pub(crate) fn first_hash(&self) -> Option<u64> {
         match self.first {
             FirstEvent::Hash(hash) => Some(hash),
             _ => None,
@@ -52,7 +53,7 @@ impl KnownPosition {
 }
 
 /// How a file's first event is compared with a position's.
-pub(super) enum FirstEvent {
+pub(crate) enum FirstEvent {
     NotAsked,
     Hash(u64),
     Commitment(Box<Commitment>),
@@ -63,10 +64,10 @@ pub(super) enum FirstEvent {
 }
 
 #[derive(Default)]
-pub(super) struct Catalog {
+pub(crate) struct Catalog {
     positions: Vec<KnownPosition>,
     /// The mark of `--from-end` is written.
-    pub(super) has_start: bool,
+    pub(crate) has_start: bool,
     /// The position with the highest index in the ledger. It ends its transaction.
     newest: Option<Number>,
     by_file: HashMap<FileId, Number>,
@@ -77,9 +78,9 @@ pub(super) struct Catalog {
     /// Those whose first event this process has not read, by that event's length.
     by_first_length: HashMap<u64, Vec<Number>>,
     /// The index and private hash of the last entry that this process has sent for a position.
-    pub(super) last_sent: HashMap<Number, (u64, u64)>,
+    pub(crate) last_sent: HashMap<Number, (u64, u64)>,
     /// The index of the newest position when the files were listed.
-    pub(super) listed_after: Option<u64>,
+    pub(crate) listed_after: Option<u64>,
 }
 
 fn file_name(path: &str) -> &str {
@@ -91,7 +92,7 @@ impl Catalog {
     ///
     /// # Errors
     /// A position is erased, or is of another stream or splitting.
-    pub(super) fn load(&mut self, ledger: &dyn Ledger, header: &Header) -> Result<(), Error> {
+    pub(crate) fn load(&mut self, ledger: &dyn Ledger, header: &Header) -> Result<(), Error> {
         let start = header.start_key();
         let has_start = match ledger.latest(std::slice::from_ref(&start))?.pop().flatten() {
             Some(version) => {
@@ -129,7 +130,7 @@ impl Catalog {
     }
 
     /// Replaces a position, or adds the next one.
-    pub(super) fn set(&mut self, number: Number, known: KnownPosition) {
+    pub(crate) fn set(&mut self, number: Number, known: KnownPosition) {
         let position = &known.position;
         let earlier = self.positions.get(number - 1);
         if let Some(id) = earlier.map(|earlier| FileId::of(&earlier.position))
@@ -165,79 +166,79 @@ impl Catalog {
         }
     }
 
-    pub(super) fn get(&self, number: Number) -> &KnownPosition {
+    pub(crate) fn get(&self, number: Number) -> &KnownPosition {
         &self.positions[number - 1]
     }
 
     /// Neither its position nor a hash of its first event may be changed through it.
-    pub(super) fn get_mut(&mut self, number: Number) -> &mut KnownPosition {
+    pub(crate) fn get_mut(&mut self, number: Number) -> &mut KnownPosition {
         &mut self.positions[number - 1]
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.positions.len()
     }
 
-    pub(super) fn all(&self) -> impl Iterator<Item = (Number, &KnownPosition)> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = (Number, &KnownPosition)> {
         (1..).zip(&self.positions)
     }
 
-    pub(super) fn open(&self) -> impl Iterator<Item = (Number, &Position)> {
+    pub(crate) fn open(&self) -> impl Iterator<Item = (Number, &Position)> {
         self.all()
             .map(|(number, known)| (number, &known.position))
             .filter(|(_, position)| position.state == State::Open)
     }
 
-    pub(super) fn newest(&self) -> Option<Number> {
+    pub(crate) fn newest(&self) -> Option<Number> {
         self.newest
     }
 
-    pub(super) fn newest_index(&self) -> Option<u64> {
+    pub(crate) fn newest_index(&self) -> Option<u64> {
         self.newest.map(|number| self.get(number).index)
     }
 
     /// Whether the last positions are not known to be in the ledger.
-    pub(super) fn has_deferred(&self) -> bool {
+    pub(crate) fn has_deferred(&self) -> bool {
         self.positions.last().is_some_and(KnownPosition::is_deferred)
     }
 
     /// Indexes that include each version of a position. A history shows only whole transactions, and one can have many files.
-    pub(super) fn indexes_of(&self, number: Number) -> Range<u64> {
+    pub(crate) fn indexes_of(&self, number: Number) -> Range<u64> {
         0..self.get(number).index.max(self.newest_index().unwrap_or(0)) + 1
     }
 
     /// Whether the position's own file is in the listing.
-    pub(super) fn has_its_file(&self, number: Number, listing: &FileListing) -> bool {
+    pub(crate) fn has_its_file(&self, number: Number, listing: &FileListing) -> bool {
         let position = &self.get(number).position;
         position.state != State::Replaced && listing.has(FileId::of(position))
     }
 
     /// The position that was last read from this very file.
-    pub(super) fn of_file(&self, file: &ListedFile) -> Option<Number> {
+    pub(crate) fn of_file(&self, file: &ListedFile) -> Option<Number> {
         self.by_file.get(&file.id()).copied()
     }
 
     /// The newest position whose file has this one's name, in any directory.
-    pub(super) fn of_same_name(&self, file: &ListedFile) -> Option<Number> {
+    pub(crate) fn of_same_name(&self, file: &ListedFile) -> Option<Number> {
         let path = file.name();
         let number = *self.by_name.get(&private_hash(file_name(&path)))?;
         (file_name(&self.get(number).position.file) == file_name(&path)).then_some(number)
     }
 
     /// The newest position of each path that rotation may have turned into this file's, unless it was read to its end.
-    pub(super) fn of_earlier_names(&self, file: &ListedFile) -> Vec<Number> {
+    pub(crate) fn of_earlier_names(&self, file: &ListedFile) -> Vec<Number> {
         let numbers = file.earlier_names().into_iter().filter_map(|name| self.of_path(&name));
         numbers.filter(|number| self.get(*number).position.state != State::Closed).collect()
     }
 
     /// The newest position with this path.
-    pub(super) fn of_path(&self, path: &str) -> Option<Number> {
+    pub(crate) fn of_path(&self, path: &str) -> Option<Number> {
         let number = *self.by_path.get(&private_hash(path))?;
         (self.get(number).position.file == path).then_some(number)
     }
 
     /// Whether rotation has begun this file: the newest log of its name still exists, as a file that precedes it.
-    pub(super) fn is_successor(&self, file: &ListedFile, listing: &FileListing) -> bool {
+    pub(crate) fn is_successor(&self, file: &ListedFile, listing: &FileListing) -> bool {
         let files = self.by_path.values().map(|it| (ListedFile::of(&self.get(*it).position), *it));
         let newest = files
             .filter(|(old, _)| old.is_of_same_log(file))
@@ -251,12 +252,12 @@ impl Catalog {
     }
 
     /// The positions whose first event this process has read, and found to have this hash.
-    pub(super) fn of_first_hash(&self, hash: u64) -> Vec<Number> {
+    pub(crate) fn of_first_hash(&self, hash: u64) -> Vec<Number> {
         self.by_first_hash.get(&hash).cloned().unwrap_or_default()
     }
 
     /// The other positions whose first event has this length.
-    pub(super) fn of_first_length(&self, length: u64) -> Vec<Number> {
+    pub(crate) fn of_first_length(&self, length: u64) -> Vec<Number> {
         let numbers = self.by_first_length.get(&length).into_iter().flatten().copied();
         numbers.filter(|number| !matches!(self.get(*number).first, FirstEvent::Hash(_))).collect()
     }
@@ -265,7 +266,7 @@ impl Catalog {
     ///
     /// # Errors
     /// The ledger refuses.
-    pub(super) fn ask_for_first_events(
+    pub(crate) fn ask_for_first_events(
         &mut self,
         ledger: &dyn Ledger,
         numbers: &[Number],
@@ -295,7 +296,7 @@ impl Catalog {
     ///
     /// # Errors
     /// The ledger refuses.
-    pub(super) fn ends(&self, ledger: &dyn Ledger, numbers: &[Number]) -> Result<Vec<Ends>, Error> {
+    pub(crate) fn ends(&self, ledger: &dyn Ledger, numbers: &[Number]) -> Result<Vec<Ends>, Error> {
         let known_ends = |number: &Number| {
             let known = self.get(*number);
             let Position { first_index, first_length, last_index, .. } = known.position;
@@ -323,7 +324,7 @@ impl Catalog {
     }
 
     /// For each position that has such an entry, unless it is erased.
-    pub(super) fn commitments(
+    pub(crate) fn commitments(
         &self,
         ledger: &dyn Ledger,
         numbers: &[Number],

@@ -5,13 +5,13 @@ use scribe_events::input::InputFormat;
 use scribe_events::reader::Layout;
 use scribe_events::vendor::{Inspection, Vendor as _};
 
-use super::error::{Error, FileProblem, ProblemKind};
 use super::format::SourceSettings;
-use super::listing::ListedFile;
-use super::reading::{Events, Progress, has_table_name, is_document};
-use super::source::Source;
-use super::survey::SurveyedFile;
 use crate::kinds::{Kind, Mismatch};
+use crate::sources::error::{Error, FileProblem, ProblemKind};
+use crate::sources::files::listing::ListedFile;
+use crate::sources::files::reading::{Events, Progress, has_table_name, is_document};
+use crate::sources::files::survey::SurveyedFile;
+use crate::sources::source::Source;
 
 fn has_name_with(file: &ListedFile, part: &str) -> bool {
     file.path.file_name().is_some_and(|name| name.to_string_lossy().contains(part))
@@ -31,7 +31,7 @@ impl<'a> Source<'a> {
     ///
     /// # Errors
     /// `--kind` names another one, or this program does not know the recorded one.
-    pub(super) fn with_recorded_kind(mut self) -> Result<Source<'a>, Error> {
+    pub(crate) fn with_recorded_kind(mut self) -> Result<Source<'a>, Error> {
         let first = SourceSettings::in_first_of(self.ledger, &[self.header.position_key(1)])?;
         let Some(SourceSettings { log_kind, .. }) = first else { return Ok(self) };
         let Some(name) = log_kind else {
@@ -55,7 +55,7 @@ impl<'a> Source<'a> {
 
     /// Chooses the row key. A source keeps its own, and a new one follows the other sources of its stream.
     /// Returns `false` if the user must choose, because the source has sent downloads without a key.
-    pub(super) fn take_row_key_of_kind(
+    pub(crate) fn take_row_key_of_kind(
         &mut self,
         kind: &Kind,
         recorded: Option<&SourceSettings>,
@@ -85,7 +85,7 @@ impl<'a> Source<'a> {
     }
 
     /// Why a file must not be sent as a new one of this kind. The reader has already checked each event of a document.
-    pub(super) fn objection_of_kind(
+    pub(crate) fn objection_of_kind(
         &self,
         kind: &Kind,
         file: &SurveyedFile,

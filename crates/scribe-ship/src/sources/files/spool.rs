@@ -8,7 +8,7 @@ use std::os::unix::fs::FileExt as _;
 
 use parking_lot::Mutex;
 
-use super::error::{Error, FileProblem, ProblemKind};
+use crate::sources::error::{Error, FileProblem, ProblemKind};
 
 /// Records that are read from the file at once.
 const BLOCK_RECORDS: usize = if cfg!(test) { 4 } else { 1 << 12 };
@@ -16,7 +16,7 @@ const BLOCK_RECORDS: usize = if cfg!(test) { 4 } else { 1 << 12 };
 const TAIL_RECORDS: usize = if cfg!(test) { 8 } else { 64 * BLOCK_RECORDS };
 
 #[derive(Default)]
-pub(super) struct Spool<const N: usize> {
+pub(crate) struct Spool<const N: usize> {
     file: Option<File>,
     /// How many records the file has.
     written: usize,
@@ -27,11 +27,11 @@ pub(super) struct Spool<const N: usize> {
 }
 
 impl<const N: usize> Spool<N> {
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.written + self.tail.len()
     }
 
-    pub(super) fn push(&mut self, record: [u8; N]) {
+    pub(crate) fn push(&mut self, record: [u8; N]) {
         self.tail.push(record);
         // After a failure the tail is longer, so there is no second attempt.
         if self.tail.len() == TAIL_RECORDS && self.write_tail().is_ok() {
@@ -49,7 +49,7 @@ impl<const N: usize> Spool<N> {
     ///
     /// # Errors
     /// The temporary file cannot be read.
-    pub(super) fn get(&self, index: usize) -> Result<Option<[u8; N]>, Error> {
+    pub(crate) fn get(&self, index: usize) -> Result<Option<[u8; N]>, Error> {
         if let Some(in_tail) = index.checked_sub(self.written) {
             return Ok(self.tail.get(in_tail).copied());
         }
@@ -65,7 +65,7 @@ impl<const N: usize> Spool<N> {
     ///
     /// # Errors
     /// As [`Spool::get`], or the first error of `visit`.
-    pub(super) fn try_for_each(
+    pub(crate) fn try_for_each(
         &self,
         mut visit: impl FnMut(&[u8; N]) -> Result<(), Error>,
     ) -> Result<(), Error> {

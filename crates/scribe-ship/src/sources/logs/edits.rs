@@ -11,15 +11,16 @@ use scribe_events::review::seems_json;
 use scribe_proof::readable;
 
 use super::compare::SHARED_EVENTS_MAX;
-use super::error::{Error, FileProblem, ProblemKind};
-use super::ledger::StoredEvent;
-use super::listing::{FileListing, is_in_place, private_hash};
-use super::position::{Batch, Number, Span, State};
-use super::reading::{Events, Progress, is_document};
 use super::samples::Walker;
-use super::status::count_of;
-use super::survey::{FileLength, SurveyedFile};
 use super::walk::{FileStart, Overlap, Walk};
+use crate::sources::error::{Error, FileProblem, ProblemKind};
+use crate::sources::files::listing::{FileListing, is_in_place};
+use crate::sources::files::reading::{Events, Progress, is_document};
+use crate::sources::files::survey::{FileLength, SurveyedFile};
+use crate::sources::ledger::StoredEvent;
+use crate::sources::position::{Batch, Number, Span, State};
+use crate::sources::private_hash::private_hash;
+use crate::sources::status::count_of;
 
 /// A new file may overlap so many newest positions.
 const RECENT_POSITIONS: usize = 8;
@@ -31,7 +32,7 @@ const CLEANED_EVENTS_MIN: u64 = 10;
 const SEARCHED_POSITIONS_MIN: u64 = 64;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kinship {
+pub(crate) enum Kinship {
     /// The file is the earlier one, less some lines, and perhaps with more at its end.
     Edited,
     /// The two are logs of periods that overlap.
@@ -41,21 +42,21 @@ pub(super) enum Kinship {
 }
 
 /// What a new file has in common with an earlier one.
-pub(super) struct Relation {
-    pub(super) kinship: Kinship,
+pub(crate) struct Relation {
+    pub(crate) kinship: Kinship,
     /// The numbers of the earlier files, the closest first. There is at least one.
-    pub(super) earlier: Vec<Number>,
-    pub(super) overlap: Overlap,
+    pub(crate) earlier: Vec<Number>,
+    pub(crate) overlap: Overlap,
 }
 
 impl Relation {
     /// Whether the common events are left out.
-    pub(super) fn is_shared(&self) -> bool {
+    pub(crate) fn is_shared(&self) -> bool {
         matches!(self.kinship, Kinship::Edited | Kinship::Overlapping)
     }
 
     /// Whether the ledger has each of a file's events.
-    pub(super) fn covers(&self, file: &SurveyedFile) -> bool {
+    pub(crate) fn covers(&self, file: &SurveyedFile) -> bool {
         self.is_shared() && self.overlap.first_unknown() > file.length().events
     }
 
@@ -67,13 +68,13 @@ impl Relation {
     }
 
     /// Whether the file is a log with erased events, less some lines, and has nothing else.
-    pub(super) fn is_only_cleaned(&self) -> bool {
+    pub(crate) fn is_only_cleaned(&self) -> bool {
         self.kinship == Kinship::Edited && self.overlap.has_erased && !self.overlap.has_more
     }
 
     /// # Errors
     /// Lines that are erased in the ledger might be sent, or the common lines might be sent twice.
-    pub(super) fn expect_sendable(&self, earlier_name: &str) -> Result<(), Error> {
+    pub(crate) fn expect_sendable(&self, earlier_name: &str) -> Result<(), Error> {
         let overlap = &self.overlap;
         if overlap.may_renew_erased || !self.is_shared() && overlap.uncompared > 0 {
             let hint = "for downloads of JSON lines, add --row-key; otherwise remove the erased lines from it, and those that were sent; or continue after it, with a new --source and --from-end";
@@ -93,7 +94,7 @@ impl Relation {
     }
 
     /// What the user is told, after the file's name.
-    pub(super) fn in_words(&self, earlier_name: &str) -> String {
+    pub(crate) fn in_words(&self, earlier_name: &str) -> String {
         let overlap = &self.overlap;
         let common = count_of(overlap.equal, "event");
         let words = match self.kinship {
@@ -138,7 +139,7 @@ fn is_cleaned(overlap: &Overlap) -> bool {
 
 impl Walker<'_> {
     /// The position with which a new file shares events. `similar` has some of them at the same places.
-    pub(super) fn relation(
+    pub(crate) fn relation(
         &self,
         file: &SurveyedFile,
         similar: Option<Number>,
@@ -177,7 +178,7 @@ impl Walker<'_> {
     }
 
     /// What a file that continues the position `own` shares with the other positions.
-    pub(super) fn relation_of_growth(
+    pub(crate) fn relation_of_growth(
         &self,
         file: &SurveyedFile,
         own: Number,
@@ -296,7 +297,7 @@ impl Walker<'_> {
     }
 
     /// The position of which this new file is a later form: its own file is gone, or this one is its cleaned form.
-    pub(super) fn earlier_form(
+    pub(crate) fn earlier_form(
         &self,
         file: &SurveyedFile,
         similar: Option<Number>,
@@ -432,7 +433,7 @@ impl Walker<'_> {
     }
 
     /// Looks for the events of a position in the file.
-    pub(super) fn overlap(
+    pub(crate) fn overlap(
         &self,
         number: Number,
         file: &SurveyedFile,

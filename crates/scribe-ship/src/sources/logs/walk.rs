@@ -9,11 +9,11 @@ use std::ops::RangeInclusive;
 use scribe_client::limits::MIB;
 use scribe_events::input::InputFormat;
 
-use super::error::Error;
-use super::ledger::StoredEvent;
-use super::position::{Batch, Span};
-use super::reading::{Event, Events, Progress};
-use super::survey::SurveyedFile;
+use crate::sources::error::Error;
+use crate::sources::files::reading::{Event, Events, Progress};
+use crate::sources::files::survey::SurveyedFile;
+use crate::sources::ledger::StoredEvent;
+use crate::sources::position::{Batch, Span};
 
 /// So many changed lines in a row are noticed as changes, and so many erased ones are passed.
 const CHANGED_AHEAD: usize = 16;
@@ -26,7 +26,7 @@ const ABSENT_MAX: u64 = 2_000;
 
 /// Where a file begins, beside the stored events.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum FileStart {
+pub(crate) enum FileStart {
     /// With the first of them, or with other lines in its place.
     #[default]
     Level,
@@ -38,64 +38,64 @@ pub(super) enum FileStart {
 
 /// How stored events lie in a file.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Overlap {
+pub(crate) struct Overlap {
     /// Events that both have.
-    pub(super) equal: u64,
+    pub(crate) equal: u64,
     /// Lines in the place of events that are erased, or that `--from-end` has left out.
-    pub(super) uncompared: u64,
+    pub(crate) uncompared: u64,
     /// Other lines before the last common event.
-    pub(super) changed: u64,
+    pub(crate) changed: u64,
     /// Those of them that follow the first common event.
-    pub(super) late: u64,
+    pub(crate) late: u64,
     /// Stored events that the file lacks, before the last common event and after it.
-    pub(super) removed: u64,
-    pub(super) removed_after: u64,
-    pub(super) start: FileStart,
+    pub(crate) removed: u64,
+    pub(crate) removed_after: u64,
+    pub(crate) start: FileStart,
     /// The file goes on after the last common event.
-    pub(super) has_more: bool,
+    pub(crate) has_more: bool,
     /// Some of the stored events are erased.
-    pub(super) has_erased: bool,
+    pub(crate) has_erased: bool,
     /// How many runs of events that cannot be compared lie before a common event.
-    pub(super) erased_runs: u64,
+    pub(crate) erased_runs: u64,
     /// Nothing tells whether some lines are new, or erased events.
-    pub(super) may_renew_erased: bool,
+    pub(crate) may_renew_erased: bool,
     /// The entries of the lines that are equal or uncompared. Each span follows so many events of the file.
-    pub(super) spans: Vec<(u64, Span)>,
+    pub(crate) spans: Vec<(u64, Span)>,
     /// The numbers of the uncompared lines, ascending.
     uncompared_lines: Vec<RangeInclusive<u64>>,
 }
 
 impl Overlap {
     /// The number of the last event that has an entry, from 1.
-    pub(super) fn end(&self) -> u64 {
+    pub(crate) fn end(&self) -> u64 {
         self.spans.last().map_or(0, |(before, span)| before + span.batch.events())
     }
 
     /// Where the ledger has the file's event of this number, from 1.
-    pub(super) fn place_of(&self, event: u64) -> Option<Span> {
+    pub(crate) fn place_of(&self, event: u64) -> Option<Span> {
         let earlier = self.spans.partition_point(|(before, _)| *before < event);
         let (before, span) = self.spans[..earlier].last()?;
         (event - before <= span.batch.events()).then(|| span.place(event - before - 1))
     }
 
     /// Whether the file's event of this number stands in the place of one that cannot be compared.
-    pub(super) fn is_uncompared(&self, event: u64) -> bool {
+    pub(crate) fn is_uncompared(&self, event: u64) -> bool {
         let next = self.uncompared_lines.partition_point(|lines| *lines.end() < event);
         self.uncompared_lines.get(next).is_some_and(|lines| lines.contains(&event))
     }
 
     /// As [`Overlap::place_of`], but `None` for a line that may be either new or an erased event.
-    pub(super) fn certain_place_of(&self, event: u64) -> Option<Span> {
+    pub(crate) fn certain_place_of(&self, event: u64) -> Option<Span> {
         self.place_of(event).filter(|_| !(self.may_renew_erased && self.is_uncompared(event)))
     }
 
     /// Whether each of the two goes on with its own lines after the last common event.
-    pub(super) fn parts(&self) -> bool {
+    pub(crate) fn parts(&self) -> bool {
         self.has_more && self.removed_after > 0
     }
 
     /// The number of the first event that may lack an entry.
-    pub(super) fn first_unknown(&self) -> u64 {
+    pub(crate) fn first_unknown(&self) -> u64 {
         let mut known = 0;
         for (before, span) in &self.spans {
             known += if *before == known { span.batch.events() } else { 0 };
@@ -105,13 +105,13 @@ impl Overlap {
     }
 
     /// How many of the uncompared lines `--from-end` has left out.
-    pub(super) fn skipped(&self) -> u64 {
+    pub(crate) fn skipped(&self) -> u64 {
         let skipped = self.spans.iter().filter(|(_, span)| matches!(span.batch, Batch::Skipped(_)));
         skipped.map(|(_, span)| span.batch.events()).sum()
     }
 
     /// Adds the lines that only `other` knows, from another earlier file. Returns whether there are any.
-    pub(super) fn merge(&mut self, other: &Overlap) -> bool {
+    pub(crate) fn merge(&mut self, other: &Overlap) -> bool {
         let (mut all, known) = (Overlap::default(), self.equal + self.uncompared);
         for event in 1..=self.end().max(other.end()) {
             let own = self.place_of(event);
@@ -130,7 +130,7 @@ impl Overlap {
         has_added
     }
 
-    pub(super) fn add(&mut self, before: u64, span: Span) {
+    pub(crate) fn add(&mut self, before: u64, span: Span) {
         let is_next = self.end() == before;
         if !(is_next && self.spans.last_mut().is_some_and(|(_, last)| last.extend(span))) {
             self.spans.push((before, span));
@@ -154,7 +154,7 @@ impl Overlap {
 }
 
 /// The file's next lines, while stored events are offered to them.
-pub(super) struct Walk<'a> {
+pub(crate) struct Walk<'a> {
     file: &'a SurveyedFile,
     format: &'a InputFormat,
     events: Events<'a>,
@@ -173,7 +173,7 @@ pub(super) struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    pub(super) fn new(
+    pub(crate) fn new(
         file: &'a SurveyedFile,
         format: &'a InputFormat,
         is_thorough: bool,
@@ -194,17 +194,17 @@ impl<'a> Walk<'a> {
     }
 
     /// Whether further events need not be offered.
-    pub(super) fn is_hopeless(&self) -> bool {
+    pub(crate) fn is_hopeless(&self) -> bool {
         self.found.removed_after > ABSENT_MAX && !self.is_thorough
     }
 
     /// Offers events that cannot be compared.
-    pub(super) fn offer_erased(&mut self, span: Span) {
+    pub(crate) fn offer_erased(&mut self, span: Span) {
         self.erased_events += span.batch.events();
         span.append_to(&mut self.erased);
     }
 
-    pub(super) fn offer(&mut self, stored: &StoredEvent) -> Result<(), Error> {
+    pub(crate) fn offer(&mut self, stored: &StoredEvent) -> Result<(), Error> {
         if stored.is_erased() {
             self.found.has_erased = true;
             self.offer_erased(stored.place);
@@ -251,7 +251,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Decides about the lines after the last common event.
-    pub(super) fn finish(mut self) -> Result<Overlap, Error> {
+    pub(crate) fn finish(mut self) -> Result<Overlap, Error> {
         let mut lines = self.ahead.len() as u64;
         while lines <= self.erased_events && self.read()?.is_some() {
             lines += 1;

@@ -7,60 +7,60 @@ use scribe_events::input::InputFormat;
 use scribe_events::reader::{list_in_line, opens_json_of_several_lines};
 use scribe_events::review::{InputWarning, excerpt};
 
-use super::error::{Error, FileProblem, ProblemKind};
-use super::file_keys::FileKeys;
 use super::lines::EventEnd;
-use super::listing::private_hash;
 use super::reading::{Event, Events, Progress, has_table_name, is_document};
-use super::row_keys::{KeyHash, ends_in_key, key_of};
 use super::snapshot::Snapshot;
+use crate::sources::error::{Error, FileProblem, ProblemKind};
+use crate::sources::file_keys::FileKeys;
+use crate::sources::private_hash::private_hash;
+use crate::sources::row_keys::{KeyHash, ends_in_key, key_of};
 
 /// A single run waits so long for a document that was just saved, before it takes the document's end as final.
 const SAVED_AFTER: Duration = Duration::from_secs(2);
-pub(super) const LINE_END_HINT: &str =
+pub(crate) const LINE_END_HINT: &str =
     "if the export is complete, add a line end (`echo >> FILE`); otherwise export it again";
 const LINES_HINT: &str = "--lines says that each line is one event";
 
 /// A file that can be read.
-pub(super) struct SurveyedFile {
-    pub(super) snapshot: Snapshot,
-    pub(super) first_length: u64,
-    pub(super) first_hash: u64,
+pub(crate) struct SurveyedFile {
+    pub(crate) snapshot: Snapshot,
+    pub(crate) first_length: u64,
+    pub(crate) first_hash: u64,
     /// Its last line will not get longer.
-    pub(super) is_final: bool,
+    pub(crate) is_final: bool,
     /// It is compressed, a document or an export with row keys, and so not expected to grow.
-    pub(super) is_written_once: bool,
-    pub(super) is_compressed: bool,
-    pub(super) is_verbatim: bool,
+    pub(crate) is_written_once: bool,
+    pub(crate) is_compressed: bool,
+    pub(crate) is_verbatim: bool,
     /// `None` for a known log, which is read only from its position on.
-    pub(super) whole: Option<WholeFile>,
+    pub(crate) whole: Option<WholeFile>,
 }
 
 #[derive(Default)]
-pub(super) struct WholeFile {
+pub(crate) struct WholeFile {
     /// After the last event that can be sent now.
-    pub(super) end: Progress,
-    pub(super) has_unfinished_line: bool,
+    pub(crate) end: Progress,
+    pub(crate) has_unfinished_line: bool,
     /// The number of the last row, if a source with a row key can send it although it has no line end.
-    pub(super) unterminated_row: Option<u64>,
+    pub(crate) unterminated_row: Option<u64>,
     /// The key of a row that is waiting for its line end, unless the key itself may be incomplete.
-    pub(super) waiting_key: Option<KeyHash>,
-    pub(super) keys: FileKeys,
-    pub(super) warnings: Vec<InputWarning>,
+    pub(crate) waiting_key: Option<KeyHash>,
+    pub(crate) keys: FileKeys,
+    pub(crate) warnings: Vec<InputWarning>,
     /// Why the file must not be sent as a new one.
-    pub(super) objection: Option<FileProblem>,
+    pub(crate) objection: Option<FileProblem>,
 }
 
 /// The events of a file that can be sent now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct FileLength {
-    pub(super) events: u64,
+pub(crate) struct FileLength {
+    pub(crate) events: u64,
     /// The sum of their lengths.
-    pub(super) bytes: u64,
+    pub(crate) bytes: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Depth {
+pub(crate) enum Depth {
     /// A log is only opened.
     Known,
     Whole,
@@ -75,7 +75,7 @@ impl SurveyedFile {
     ///
     /// # Errors
     /// The file has changed, is incomplete, or cannot be read.
-    pub(super) fn new(
+    pub(crate) fn new(
         snapshot: Snapshot,
         format: &InputFormat,
         depth: Depth,
@@ -141,13 +141,13 @@ impl SurveyedFile {
     }
 
     /// Zero unless the whole file was read.
-    pub(super) fn length(&self) -> FileLength {
+    pub(crate) fn length(&self) -> FileLength {
         let end = self.whole.as_ref().map(|whole| whole.end.cursor()).unwrap_or_default();
         FileLength { events: end.events, bytes: end.bytes }
     }
 
     /// Whether an event must wait for the rest of its line.
-    pub(super) fn is_unfinished(&self, event: &Event) -> bool {
+    pub(crate) fn is_unfinished(&self, event: &Event) -> bool {
         let is_after_end = |whole: &WholeFile| {
             whole.has_unfinished_line && event.after.cursor().events > whole.end.cursor().events
         };
@@ -155,7 +155,7 @@ impl SurveyedFile {
             || self.is_written_once && self.whole.as_ref().is_some_and(is_after_end)
     }
 
-    pub(super) fn objection(&self) -> Option<&FileProblem> {
+    pub(crate) fn objection(&self) -> Option<&FileProblem> {
         self.whole.as_ref()?.objection.as_ref()
     }
 }

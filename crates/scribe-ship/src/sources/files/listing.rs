@@ -4,18 +4,17 @@ use std::cmp::Reverse;
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
 use std::fs::Metadata;
-use std::hash::{BuildHasher as _, Hash, RandomState};
 use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::LazyLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use scribe_events::compressed_files::without_ending;
 
-use super::error::{Error, FileProblem};
-use super::position::{Position, Stamp};
+use crate::sources::error::{Error, FileProblem};
+use crate::sources::position::{Position, Stamp};
+use crate::sources::private_hash::private_hash;
 
 const SECOND_NS: i64 = 1_000_000_000;
 /// A file that is so much older than the newest one is not expected to grow.
@@ -23,18 +22,12 @@ const SETTLED_AFTER_NS: i64 = 24 * 60 * 60 * SECOND_NS;
 /// A directory in which files are renamed all the time must not stop the source.
 const LISTINGS_MAX: usize = 8;
 
-/// A hash that only this process knows. It is never stored, and no writer of a log can aim at it.
-pub(super) fn private_hash(value: impl Hash) -> u64 {
-    static KEYS: LazyLock<RandomState> = LazyLock::new(RandomState::new);
-    KEYS.hash_one(value)
-}
-
-pub(super) fn nanoseconds(time: SystemTime) -> i64 {
+pub(crate) fn nanoseconds(time: SystemTime) -> i64 {
     time.duration_since(UNIX_EPOCH)
         .map_or(0, |since| i64::try_from(since.as_nanos()).unwrap_or(i64::MAX))
 }
 
-pub(super) fn stamp_of(about: &Metadata) -> Stamp {
+pub(crate) fn stamp_of(about: &Metadata) -> Stamp {
     let stamp = Stamp {
         inode: about.ino(),
         born_ns: about.created().ok().map(nanoseconds).filter(|born| *born > 0),
@@ -42,13 +35,13 @@ pub(super) fn stamp_of(about: &Metadata) -> Stamp {
         size: about.len(),
     };
     #[cfg(test)]
-    let stamp = super::tests::directory::with_drawn_identity(stamp);
+    let stamp = crate::sources::tests::directory::with_drawn_identity(stamp);
     stamp
 }
 
 /// What stays the same while a file grows or is renamed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct FileId(u64, u64);
+pub(crate) struct FileId(u64, u64);
 
 impl FileId {
     /// Inodes are used again. Without a time of birth, only the path tells a later file from an earlier one.
@@ -56,20 +49,20 @@ impl FileId {
         FileId(stamp.inode, stamp.born_ns.map_or_else(|| private_hash(path), i64::cast_unsigned))
     }
 
-    pub(super) fn of(position: &Position) -> FileId {
+    pub(crate) fn of(position: &Position) -> FileId {
         FileId::new(&position.stamp, &position.file)
     }
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct ListedFile {
+pub(crate) struct ListedFile {
     /// Absolute.
-    pub(super) path: PathBuf,
-    pub(super) stamp: Stamp,
+    pub(crate) path: PathBuf,
+    pub(crate) stamp: Stamp,
 }
 
 impl ListedFile {
-    pub(super) fn of(position: &Position) -> ListedFile {
+    pub(crate) fn of(position: &Position) -> ListedFile {
         ListedFile { path: PathBuf::from(&position.file), stamp: position.stamp }
     }
 
@@ -78,21 +71,21 @@ impl ListedFile {
     }
 
     /// What has this path now.
-    pub(super) fn refreshed(&self) -> io::Result<ListedFile> {
+    pub(crate) fn refreshed(&self) -> io::Result<ListedFile> {
         ListedFile::at(self.path.clone())
     }
 
-    pub(super) fn id(&self) -> FileId {
+    pub(crate) fn id(&self) -> FileId {
         FileId::new(&self.stamp, &self.name())
     }
 
     /// The path, as a position has it.
-    pub(super) fn name(&self) -> std::borrow::Cow<'_, str> {
+    pub(crate) fn name(&self) -> std::borrow::Cow<'_, str> {
         self.path.to_string_lossy()
     }
 
     /// The paths that rotation may have turned into this one: `audit.log.1` and `audit.log` for `audit.log.1.gz`.
-    pub(super) fn earlier_names(&self) -> Vec<String> {
+    pub(crate) fn earlier_names(&self) -> Vec<String> {
         let name = self.name();
         let directory = name.rfind('/').unwrap_or(0);
         let ends = name.rmatch_indices(['.', '-', '_']).map(|(end, _)| end);
@@ -100,7 +93,7 @@ impl ListedFile {
     }
 
     /// Whether two files of one directory have the same name, apart from the numbers, dates and endings of rotation.
-    pub(super) fn is_of_same_log(&self, other: &ListedFile) -> bool {
+    pub(crate) fn is_of_same_log(&self, other: &ListedFile) -> bool {
         fn words(file: &ListedFile) -> impl Iterator<Item = &[u8]> {
             let name = without_ending(file.path.file_name().unwrap_or_default().as_bytes());
             name.split(|byte| byte.is_ascii_digit() || byte.is_ascii_punctuation())
@@ -110,7 +103,7 @@ impl ListedFile {
     }
 
     /// The name of the log, and then oldest first by the usual names of rotation: `log.2`, `log.1`, `log`.
-    pub(super) fn name_order(&self) -> (&[u8], Reverse<Option<u32>>, &[u8]) {
+    pub(crate) fn name_order(&self) -> (&[u8], Reverse<Option<u32>>, &[u8]) {
         let path = self.path.as_os_str().as_bytes();
         let decompressed = without_ending(path);
         let digits = decompressed.iter().rev().take_while(|byte| byte.is_ascii_digit()).count();
@@ -150,22 +143,22 @@ fn sort_by_age(files: &mut [ListedFile]) {
 }
 
 /// A path for a message.
-pub(super) fn shown(path: &Path) -> String {
+pub(crate) fn shown(path: &Path) -> String {
     let here = std::env::current_dir().ok().filter(|here| here.parent().is_some());
     let path = here.and_then(|here| path.strip_prefix(here).ok()).unwrap_or(path);
     scribe_proof::readable::line(&path.to_string_lossy())
 }
 
 #[derive(Default)]
-pub(super) struct FileListing {
+pub(crate) struct FileListing {
     /// Oldest first.
-    pub(super) files: Vec<ListedFile>,
+    pub(crate) files: Vec<ListedFile>,
     /// Files and directories that cannot be examined.
-    pub(super) problems: Vec<(PathBuf, FileProblem)>,
+    pub(crate) problems: Vec<(PathBuf, FileProblem)>,
     /// Arguments that name nothing.
-    pub(super) unmatched: Vec<PathBuf>,
+    pub(crate) unmatched: Vec<PathBuf>,
     /// How many positions the source had when it listed these files.
-    pub(super) earlier_positions: usize,
+    pub(crate) earlier_positions: usize,
     ids: HashSet<FileId>,
     /// The inode of each file that is not empty, by the hash of its path.
     filled: HashMap<u64, u64>,
@@ -173,7 +166,7 @@ pub(super) struct FileListing {
 }
 
 impl FileListing {
-    pub(super) fn has(&self, id: FileId) -> bool {
+    pub(crate) fn has(&self, id: FileId) -> bool {
         self.ids.contains(&id)
     }
 
@@ -186,7 +179,7 @@ impl FileListing {
     }
 
     /// Whether a log is not expected to grow: it is rotated, or a day older than the newest file.
-    pub(super) fn has_ended(&self, file: &ListedFile, old_name: &str) -> bool {
+    pub(crate) fn has_ended(&self, file: &ListedFile, old_name: &str) -> bool {
         self.is_rotated(file, old_name)
             || self.newest_ns.saturating_sub(file.stamp.modified_ns) > SETTLED_AFTER_NS
     }
@@ -195,7 +188,7 @@ impl FileListing {
     ///
     /// It is not added if a newer file beside it, also unnamed, has a name that rotation makes. That one's lines are not
     /// sent, so the position must end in a gap.
-    pub(super) fn add_renamed(&mut self, position: &Position) {
+    pub(crate) fn add_renamed(&mut self, position: &Position) {
         let old = Path::new(&position.file);
         let Some(entries) = old.parent().and_then(|directory| directory.read_dir().ok()) else {
             return;
@@ -218,14 +211,14 @@ impl FileListing {
     }
 
     /// Adds a file that the user has not named.
-    pub(super) fn add_first(&mut self, file: ListedFile) {
+    pub(crate) fn add_first(&mut self, file: ListedFile) {
         self.ids.insert(file.id());
         self.files.insert(0, file);
     }
 }
 
 /// Whether a position's file is where it was, or may be.
-pub(super) fn is_in_place(position: &Position) -> bool {
+pub(crate) fn is_in_place(position: &Position) -> bool {
     match ListedFile::at(PathBuf::from(&position.file)) {
         Ok(file) => file.id() == FileId::of(position),
         Err(error) => {
@@ -235,14 +228,14 @@ pub(super) fn is_in_place(position: &Position) -> bool {
 }
 
 /// Lists the files that the user has named.
-pub(super) struct Lister {
-    pub(super) arguments: Vec<PathBuf>,
+pub(crate) struct Lister {
+    pub(crate) arguments: Vec<PathBuf>,
     /// The hash of path and inode of each file in the last listing.
     last: Option<HashSet<u64>>,
 }
 
 /// Whether an argument is standard input, a pipe or a device.
-pub(super) fn is_stream(argument: &Path) -> bool {
+pub(crate) fn is_stream(argument: &Path) -> bool {
     // A redirection makes /dev/stdin a file, but another one at each start.
     let descriptors = ["/dev/stdin", "/dev/fd", "/proc/self"];
     argument.as_os_str() == "-"
@@ -253,7 +246,7 @@ pub(super) fn is_stream(argument: &Path) -> bool {
 impl Lister {
     /// # Errors
     /// An argument is a pipe, a device or a wrong pattern.
-    pub(super) fn new(arguments: Vec<PathBuf>) -> Result<Lister, Error> {
+    pub(crate) fn new(arguments: Vec<PathBuf>) -> Result<Lister, Error> {
         let hint = "let the program write a file, and name that; without --source, the command reads a pipe";
         if arguments.is_empty() {
             return Err(Error::refused(
@@ -283,7 +276,7 @@ impl Lister {
 
     /// A directory that is read during a rename may show the file under neither name. So a listing counts only if it
     /// still has each file of the one before.
-    pub(super) fn list(&mut self) -> FileListing {
+    pub(crate) fn list(&mut self) -> FileListing {
         let mut listing = FileListing::default();
         for _ in 0..LISTINGS_MAX {
             listing = self.list_once();
@@ -338,7 +331,7 @@ impl Lister {
 }
 
 /// The argument, if it is a pattern and not the name of a file.
-pub(super) fn pattern(argument: &Path) -> Option<&str> {
+pub(crate) fn pattern(argument: &Path) -> Option<&str> {
     argument.to_str().filter(|text| text.contains(['*', '?', '[']) && !argument.exists())
 }
 

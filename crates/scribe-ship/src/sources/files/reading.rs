@@ -13,27 +13,27 @@ use scribe_events::input::{self, Fault, InputFormat};
 use scribe_events::review::InputWarning;
 use scribe_events::text::{self, BUFFER_LENGTH, Scrutiny};
 
-use super::error::{Error, FileProblem, ProblemKind};
 use super::lines::{EventEnd, Line, Lines};
-use super::listing::private_hash;
-use super::position::Cursor;
 use super::snapshot::Snapshot;
+use crate::sources::error::{Error, FileProblem, ProblemKind};
+use crate::sources::position::Cursor;
+use crate::sources::private_hash::private_hash;
 
 /// A longer line is several events. The rest of a transaction is for keys, metadata and the position. Each release must
 /// split a file into the same events, so this number is a part of the format.
-pub(super) const EVENT_LENGTH_MAX: usize = 15 << 20;
+pub(crate) const EVENT_LENGTH_MAX: usize = 15 << 20;
 const _: () = assert!(EVENT_LENGTH_MAX < TRANSACTION_BYTES_MAX);
 /// Bytes of events that the thread of a document hands over at once.
 const PARCEL_LENGTH: usize = 1 << 18;
 const WARNINGS_MAX: usize = 16;
 
 /// Whether files are split by their content, and not at each line end. Such a file is read from its start each time.
-pub(super) fn is_document(format: &InputFormat) -> bool {
+pub(crate) fn is_document(format: &InputFormat) -> bool {
     format.csv.is_some() || format.layout.events_in.is_some()
 }
 
 /// The flags that decide which events a file has. CSV must be valid text, so its encoding can differ from file to file.
-pub(super) fn splitting(format: &InputFormat) -> String {
+pub(crate) fn splitting(format: &InputFormat) -> String {
     let encoding = format.encoding.map(|encoding| encoding.name()).filter(|name| *name != "UTF-8");
     let encoding = encoding.map(|name| format!(" --encoding {name}")).unwrap_or_default();
     match &format.layout.events_in {
@@ -48,7 +48,7 @@ pub(super) fn splitting(format: &InputFormat) -> String {
 }
 
 /// Whether a name ends in `.csv` or `.tsv`, in any case, and also before the ending of a compressed file.
-pub(super) fn has_table_name(path: &Path) -> bool {
+pub(crate) fn has_table_name(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
     let name = without_ending(name.as_bytes());
     name.ends_with(b".csv") || name.ends_with(b".tsv")
@@ -56,23 +56,23 @@ pub(super) fn has_table_name(path: &Path) -> bool {
 
 /// A cursor, and a private hash of the events up to it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Mark {
-    pub(super) cursor: Cursor,
-    pub(super) digest: u64,
+pub(crate) struct Mark {
+    pub(crate) cursor: Cursor,
+    pub(crate) digest: u64,
 }
 
 /// How far this process has read a file. With it, the process knows the file again without asking the ledger.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Progress {
-    pub(super) end: Mark,
+pub(crate) struct Progress {
+    pub(crate) end: Mark,
     /// The mark before the last event, if this process has read that event.
-    pub(super) before_last: Option<Mark>,
+    pub(crate) before_last: Option<Mark>,
     /// The digest lacks the first events.
-    pub(super) is_partial: bool,
+    pub(crate) is_partial: bool,
 }
 
 impl Progress {
-    pub(super) fn at(cursor: Cursor) -> Progress {
+    pub(crate) fn at(cursor: Cursor) -> Progress {
         Progress {
             end: Mark { cursor, digest: 0 },
             before_last: None,
@@ -80,28 +80,28 @@ impl Progress {
         }
     }
 
-    pub(super) fn cursor(&self) -> Cursor {
+    pub(crate) fn cursor(&self) -> Cursor {
         self.end.cursor
     }
 }
 
-pub(super) struct Event {
-    pub(super) bytes: Vec<u8>,
-    pub(super) ending: EventEnd,
+pub(crate) struct Event {
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) ending: EventEnd,
     /// It is the rest of a line whose beginning is another event.
-    pub(super) is_remainder: bool,
+    pub(crate) is_remainder: bool,
     /// Whether the file may lack some of its bytes: it ends inside the line, or had a hole before the line's end.
-    pub(super) may_be_incomplete: bool,
-    pub(super) after: Progress,
+    pub(crate) may_be_incomplete: bool,
+    pub(crate) after: Progress,
 }
 
-pub(super) struct Events<'a> {
+pub(crate) struct Events<'a> {
     snapshot: &'a Snapshot,
     splitter: Splitter,
     progress: Progress,
-    pub(super) is_compressed: bool,
+    pub(crate) is_compressed: bool,
     /// An offset in the text is one in the file, but for a byte order mark.
-    pub(super) is_verbatim: bool,
+    pub(crate) is_verbatim: bool,
     /// The offset in the text of the first hole after the place at which reading began.
     hole: Option<u64>,
 }
@@ -114,7 +114,7 @@ enum Splitter {
 impl<'a> Events<'a> {
     /// # Errors
     /// The file has changed, cannot be read, or is no text.
-    pub(super) fn open(
+    pub(crate) fn open(
         snapshot: &'a Snapshot,
         format: &InputFormat,
         from: Progress,
@@ -146,18 +146,18 @@ impl<'a> Events<'a> {
     }
 
     /// After the last event that was read.
-    pub(super) fn progress(&self) -> Progress {
+    pub(crate) fn progress(&self) -> Progress {
         self.progress
     }
 
     /// # Errors
     /// As [`Events::open`], or the file is damaged.
-    pub(super) fn read(&mut self) -> Result<Option<Event>, Error> {
+    pub(crate) fn read(&mut self) -> Result<Option<Event>, Error> {
         self.read_up_to(EVENT_LENGTH_MAX as u64)
     }
 
     /// As [`Events::read`], but a longer line ends after `limit` bytes: so it was sent, while it was unfinished.
-    pub(super) fn read_up_to(&mut self, limit: u64) -> Result<Option<Event>, Error> {
+    pub(crate) fn read_up_to(&mut self, limit: u64) -> Result<Option<Event>, Error> {
         let limit = limit.clamp(1, EVENT_LENGTH_MAX as u64) as usize;
         let read = match &mut self.splitter {
             Splitter::Lines(lines) => {
@@ -189,7 +189,7 @@ impl<'a> Events<'a> {
     }
 
     /// After the last event: whether more bytes could still turn the file's end into another event.
-    pub(super) fn has_open_end(&self) -> bool {
+    pub(crate) fn has_open_end(&self) -> bool {
         match &self.splitter {
             Splitter::Lines(lines) => lines.ends_with_zeros(),
             Splitter::Document(document) => !document.ends_with_line_end,
@@ -197,7 +197,7 @@ impl<'a> Events<'a> {
     }
 
     /// After the last event.
-    pub(super) fn take_warnings(&mut self) -> Vec<InputWarning> {
+    pub(crate) fn take_warnings(&mut self) -> Vec<InputWarning> {
         match &mut self.splitter {
             Splitter::Lines(_) => Vec::new(),
             Splitter::Document(document) => std::mem::take(&mut document.warnings),

@@ -9,25 +9,26 @@ use std::io::{self, Read};
 use std::os::unix::fs::FileExt as _;
 use std::time::{Duration, SystemTime};
 
-use super::error::{Error, FileProblem, ProblemKind};
-use super::listing::{ListedFile, nanoseconds, private_hash, stamp_of};
-use super::position::Stamp;
+use super::listing::{ListedFile, nanoseconds, stamp_of};
+use crate::sources::error::{Error, FileProblem, ProblemKind};
+use crate::sources::position::Stamp;
+use crate::sources::private_hash::private_hash;
 
 const ANCHOR_LENGTH: usize = 1_024;
 /// A file that has not changed for so long is no longer being written.
 const QUIET_AFTER: Duration = Duration::from_secs(5 * 60);
 
 #[derive(Debug, Clone)]
-pub(super) struct Snapshot {
+pub(crate) struct Snapshot {
     /// Its stamp is newer than that of the listing. No byte after its size is read.
-    pub(super) file: ListedFile,
+    pub(crate) file: ListedFile,
     anchor: u64,
 }
 
 impl Snapshot {
     /// # Errors
     /// The file is no longer the listed one, or cannot be read.
-    pub(super) fn take(listed: &ListedFile) -> Result<Snapshot, Error> {
+    pub(crate) fn take(listed: &ListedFile) -> Result<Snapshot, Error> {
         let (opened, stamp) = open(listed)?;
         let anchor = anchor(&opened, stamp.size).map_err(failed)?;
         let snapshot = Snapshot { file: ListedFile { path: listed.path.clone(), stamp }, anchor };
@@ -40,15 +41,15 @@ impl Snapshot {
     }
 
     /// The time since the last change. A change in the far future is of another clock, and not recent.
-    pub(super) fn age(&self) -> Duration {
+    pub(crate) fn age(&self) -> Duration {
         Duration::from_nanos(nanoseconds(SystemTime::now()).abs_diff(self.file.stamp.modified_ns))
     }
 
-    pub(super) fn is_quiet(&self) -> bool {
+    pub(crate) fn is_quiet(&self) -> bool {
         self.age() >= QUIET_AFTER
     }
 
-    pub(super) fn time_until_quiet(&self) -> Duration {
+    pub(crate) fn time_until_quiet(&self) -> Duration {
         QUIET_AFTER.saturating_sub(self.age())
     }
 
@@ -56,13 +57,13 @@ impl Snapshot {
     ///
     /// # Errors
     /// As [`Snapshot::take`].
-    pub(super) fn read_from(&self, offset: u64) -> Result<SnapshotReader, Error> {
+    pub(crate) fn read_from(&self, offset: u64) -> Result<SnapshotReader, Error> {
         let (file, _) = open(&self.file)?;
         Ok(SnapshotReader { file, offset, size: self.file.stamp.size, anchor: self.anchor })
     }
 
     /// What a failed read means. A decoder hides the cause, and calls a file damaged that has changed under it.
-    pub(super) fn explain(&self, problem: FileProblem) -> Error {
+    pub(crate) fn explain(&self, problem: FileProblem) -> Error {
         match open(&self.file)
             .and_then(|(file, _)| anchor(&file, self.file.stamp.size).map_err(failed))
         {
@@ -102,7 +103,7 @@ fn anchor(file: &File, size: u64) -> io::Result<u64> {
     Ok(private_hash(&*bytes))
 }
 
-pub(super) struct SnapshotReader {
+pub(crate) struct SnapshotReader {
     file: File,
     offset: u64,
     size: u64,
@@ -111,7 +112,7 @@ pub(super) struct SnapshotReader {
 
 impl SnapshotReader {
     /// Passes over a hole without reading it, and returns the new offset.
-    pub(super) fn skip_hole(&mut self) -> u64 {
+    pub(crate) fn skip_hole(&mut self) -> u64 {
         #[cfg(any(target_os = "linux", target_vendor = "apple"))]
         if let Ok(data) = rustix::fs::seek(&self.file, rustix::fs::SeekFrom::Data(self.offset)) {
             self.offset = data.min(self.size);
@@ -120,7 +121,7 @@ impl SnapshotReader {
     }
 
     /// The offset of the next hole. A download in parallel parts has holes where its bytes have not arrived yet.
-    pub(super) fn next_hole(&self) -> Option<u64> {
+    pub(crate) fn next_hole(&self) -> Option<u64> {
         #[cfg(any(target_os = "linux", target_vendor = "apple"))]
         if let Ok(hole) = rustix::fs::seek(&self.file, rustix::fs::SeekFrom::Hole(self.offset)) {
             return (hole < self.size).then_some(hole);

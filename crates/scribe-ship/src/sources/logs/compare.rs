@@ -7,53 +7,53 @@ use scribe_client::wire::RECEIPTS_MAX;
 use scribe_events::input::InputFormat;
 
 use super::catalog::KnownPosition;
-use super::error::Error;
-use super::ledger::{History, Ledger, Order, PENDING_LENGTH_MAX, StoredEvent};
-use super::lines::EventEnd;
-use super::position::{Batch, Cursor, Header, Position, Span};
-use super::reading::{Events, Progress};
-use super::survey::SurveyedFile;
+use crate::sources::error::Error;
+use crate::sources::files::lines::EventEnd;
+use crate::sources::files::reading::{Events, Progress};
+use crate::sources::files::survey::SurveyedFile;
+use crate::sources::ledger::{History, Ledger, Order, PENDING_LENGTH_MAX, StoredEvent};
+use crate::sources::position::{Batch, Cursor, Header, Position, Span};
 
 /// Files can share so many events by chance: a banner, a header, a footer.
-pub(super) const SHARED_EVENTS_MAX: u64 = 100;
+pub(crate) const SHARED_EVENTS_MAX: u64 = 100;
 /// A known log that has grown is compared in so many of its last events.
 const SAMPLE_EVENTS: u64 = 1_000;
 /// Most candidates differ at once, so the first request for receipts is small.
-pub(super) const FIRST_RECEIPTS: usize = 32;
+pub(crate) const FIRST_RECEIPTS: usize = 32;
 
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Comparison {
-    pub(super) equal: u64,
-    pub(super) erased: u64,
+pub(crate) struct Comparison {
+    pub(crate) equal: u64,
+    pub(crate) erased: u64,
     /// The number of the last event in the place of an erased one, from 1.
-    pub(super) last_erased: Option<u64>,
+    pub(crate) last_erased: Option<u64>,
     /// Whether the first event stands in the place of an erased one.
-    pub(super) begins_erased: bool,
+    pub(crate) begins_erased: bool,
     /// The position has no entries for them.
-    pub(super) skipped: u64,
-    pub(super) differing: u64,
+    pub(crate) skipped: u64,
+    pub(crate) differing: u64,
     /// The number of the first event that differs, from 1.
-    pub(super) first_difference: Option<u64>,
+    pub(crate) first_difference: Option<u64>,
     /// The events of a transaction had other lengths. Only that tells of events that are erased or skipped.
-    pub(super) has_other_lengths: bool,
+    pub(crate) has_other_lengths: bool,
     /// The file ends before the position.
-    pub(super) is_shorter: bool,
+    pub(crate) is_shorter: bool,
     /// After the last event that was compared.
-    pub(super) end: Progress,
+    pub(crate) end: Progress,
 }
 
 impl Comparison {
-    pub(super) fn uncompared(&self) -> u64 {
+    pub(crate) fn uncompared(&self) -> u64 {
         self.erased + self.skipped
     }
 
     /// Whether the file has no other events than the position, as far as both reach.
-    pub(super) fn agrees(&self) -> bool {
+    pub(crate) fn agrees(&self) -> bool {
         self.differing == 0 && !self.has_other_lengths
     }
 
     /// Whether some events differ, and later ones are equal again. A removed line would have moved those.
-    pub(super) fn has_lines_changed_in_place(&self) -> bool {
+    pub(crate) fn has_lines_changed_in_place(&self) -> bool {
         !self.is_shorter
             && self.equal > SHARED_EVENTS_MAX.max(self.differing)
             && self.first_difference.is_some_and(|first| self.equal >= first)
@@ -75,23 +75,23 @@ struct PendingEvent {
     may_be_cut: bool,
 }
 
-pub(super) struct Comparer<'a> {
-    pub(super) ledger: &'a dyn Ledger,
-    pub(super) header: &'a Header,
-    pub(super) format: &'a InputFormat,
-    pub(super) key: String,
-    pub(super) known: &'a KnownPosition,
-    pub(super) file: &'a SurveyedFile,
+pub(crate) struct Comparer<'a> {
+    pub(crate) ledger: &'a dyn Ledger,
+    pub(crate) header: &'a Header,
+    pub(crate) format: &'a InputFormat,
+    pub(crate) key: String,
+    pub(crate) known: &'a KnownPosition,
+    pub(crate) file: &'a SurveyedFile,
 }
 
 impl Comparer<'_> {
     /// Compares all events that both have. It gives up early on a file that has little in common with the position.
-    pub(super) fn all(&self) -> Result<Comparison, Error> {
+    pub(crate) fn all(&self) -> Result<Comparison, Error> {
         self.after(Cursor::default(), 0)
     }
 
     /// Compares at least the last 1,000 events of the position, at their offsets. The work does not grow with the file.
-    pub(super) fn last_events(&self) -> Result<Comparison, Error> {
+    pub(crate) fn last_events(&self) -> Result<Comparison, Error> {
         let events = self.known.position.cursor.events;
         if events > SAMPLE_EVENTS {
             let mut history =

@@ -8,36 +8,36 @@ use scribe_events::input::InputFormat;
 
 use super::catalog::{Catalog, KnownPosition};
 use super::compare::FIRST_RECEIPTS;
-use super::error::Error;
-use super::ledger::{History, Ledger, Order, Spans, StoredEvent};
-use super::position::{Batch, Header, Number, Span};
-use super::reading::{Events, Progress};
-use super::survey::SurveyedFile;
+use crate::sources::error::Error;
+use crate::sources::files::reading::{Events, Progress};
+use crate::sources::files::survey::SurveyedFile;
+use crate::sources::ledger::{History, Ledger, Order, Spans, StoredEvent};
+use crate::sources::position::{Batch, Header, Number, Span};
 
 /// What this process has sampled, by the index of the position's version.
 #[derive(Default)]
-pub(super) struct SampleCache {
+pub(crate) struct SampleCache {
     first_events: RefCell<HashMap<u64, Vec<(u64, StoredEvent)>>>,
 }
 
 /// Reads the entries and samples of a source's positions.
-pub(super) struct Walker<'a> {
-    pub(super) ledger: &'a dyn Ledger,
-    pub(super) header: &'a Header,
-    pub(super) format: &'a InputFormat,
-    pub(super) catalog: &'a Catalog,
-    pub(super) cache: &'a SampleCache,
+pub(crate) struct Walker<'a> {
+    pub(crate) ledger: &'a dyn Ledger,
+    pub(crate) header: &'a Header,
+    pub(crate) format: &'a InputFormat,
+    pub(crate) catalog: &'a Catalog,
+    pub(crate) cache: &'a SampleCache,
 }
 
 impl<'a> Walker<'a> {
-    pub(super) fn spans(&self, number: Number) -> Spans<'a> {
+    pub(crate) fn spans(&self, number: Number) -> Spans<'a> {
         let key = self.header.position_key(number);
         let versions = self.catalog.indexes_of(number);
         Spans::new(self.header, History::new(self.ledger, &key, versions, Order::OldestFirst))
     }
 
     /// The number, from 1, and the place of each of the first `events` of a position.
-    pub(super) fn places(&self, number: Number, events: u64) -> Result<Vec<(u64, Span)>, Error> {
+    pub(crate) fn places(&self, number: Number, events: u64) -> Result<Vec<(u64, Span)>, Error> {
         let KnownPosition { index, position, .. } = self.catalog.get(number);
         let (mut numbers, mut places) = (1..=events.min(position.cursor.events), Vec::new());
         let mut add = |span: Span| {
@@ -55,7 +55,7 @@ impl<'a> Walker<'a> {
     }
 
     /// For each position, those of its first `events` that are not erased or skipped, with their numbers.
-    pub(super) fn sample(
+    pub(crate) fn sample(
         &self,
         numbers: &[Number],
         events: u64,
@@ -78,7 +78,7 @@ impl<'a> Walker<'a> {
     }
 
     /// The positions among these that differ from the file in all their first events that can be compared.
-    pub(super) fn differing_at_start(
+    pub(crate) fn differing_at_start(
         &self,
         numbers: &[Number],
         file: &SurveyedFile,

@@ -8,13 +8,13 @@ use std::cmp::Ordering;
 
 use scribe_events::compressed_files::ENDINGS;
 
-use super::error::{Error, FileProblem, ProblemKind};
-use super::ledger::{History, Order};
-use super::listing::{FileId, FileListing, is_in_place};
-use super::position::{Number, State};
-use super::reading::is_document;
-use super::source::Source;
-use super::survey::SurveyedFile;
+use crate::sources::error::{Error, FileProblem, ProblemKind};
+use crate::sources::files::listing::{FileId, FileListing, is_in_place};
+use crate::sources::files::reading::is_document;
+use crate::sources::files::survey::SurveyedFile;
+use crate::sources::ledger::{History, Order};
+use crate::sources::position::{Number, State};
+use crate::sources::source::Source;
 
 /// Whether a name is a log's with a word after it, as `audit.log.all`. `app-error.log` is no form of `app`.
 fn adds_word(log: &str, name: &str) -> bool {
@@ -29,7 +29,7 @@ impl Source<'_> {
     /// The position of the log after which this file is named, if no rotation can have made it.
     ///
     /// `is_known` says that the file begins with the events of a position, as a rotated file from a backup does.
-    pub(super) fn log_of_handmade(
+    pub(crate) fn log_of_handmade(
         &self,
         surveyed: &SurveyedFile,
         is_known: bool,
@@ -83,7 +83,7 @@ impl Source<'_> {
     }
 
     /// The refusal of a file for which [`Source::log_of_handmade`] has found this position.
-    pub(super) fn handmade_from(&self, number: Number) -> Error {
+    pub(crate) fn handmade_from(&self, number: Number) -> Error {
         let log = self.name_of(number);
         Error::File(FileProblem::new(
             ProblemKind::Derived,

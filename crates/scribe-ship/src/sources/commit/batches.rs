@@ -6,17 +6,19 @@
 
 use scribe_client::wire::RECEIPTS_MAX;
 
-use super::catalog::{FirstEvent, KnownPosition};
-use super::error::Error;
-use super::ledger::{Commit, ConditionalPut, DEFERRED_INDEX, Part, StreamEntry, Transaction};
-use super::listing::private_hash;
-use super::position::{Batch, ENTRIES_MAX, Gap, GapKind, Number, Position, Span, Start};
-use super::reading::{Event, Progress};
-use super::row_keys::{KeyHash, KeyRecord};
-use super::source::Source;
+use crate::sources::error::Error;
+use crate::sources::files::reading::{Event, Progress};
+use crate::sources::ledger::{
+    Commit, ConditionalPut, DEFERRED_INDEX, Part, StreamEntry, Transaction,
+};
+use crate::sources::logs::catalog::{FirstEvent, KnownPosition};
+use crate::sources::position::{Batch, ENTRIES_MAX, Gap, GapKind, Number, Position, Span, Start};
+use crate::sources::private_hash::private_hash;
+use crate::sources::row_keys::{KeyHash, KeyRecord};
+use crate::sources::source::Source;
 
 /// Bytes of a batch of several events. In base64, it stays below nginx's default limit for a request body.
-pub(super) const BATCH_LENGTH_MAX: usize = 775_000;
+pub(crate) const BATCH_LENGTH_MAX: usize = 775_000;
 /// So many bytes take more of a request, in base64, than an entry does beside its key and its value.
 const ENTRY_LENGTH: usize = 80;
 /// More than a principal's limit counts for an entry beside its value.
@@ -24,24 +26,24 @@ const COUNTED_ENTRY_LENGTH: usize = 320;
 /// After so many changes by another writer, that writer is alive. One may be the last request of a process that has died.
 const FOREIGN_CHANGES_MAX: u32 = 2;
 
-pub(super) struct QueuedEvent {
-    pub(super) event: Event,
-    pub(super) content_type: &'static str,
-    pub(super) key: Option<KeyHash>,
+pub(crate) struct QueuedEvent {
+    pub(crate) event: Event,
+    pub(crate) content_type: &'static str,
+    pub(crate) key: Option<KeyHash>,
     /// Whether the event is the last row of a CSV file, and has no line end.
-    pub(super) is_unterminated: bool,
+    pub(crate) is_unterminated: bool,
     /// The entry of the unterminated row that this one continues.
-    pub(super) shorter_index: Option<u64>,
+    pub(crate) shorter_index: Option<u64>,
 }
 
 /// The next version of a position.
 #[derive(Clone)]
-pub(super) struct Update {
-    pub(super) number: Number,
-    pub(super) position: Position,
-    pub(super) progress: Option<Progress>,
-    pub(super) first_hash: Option<u64>,
-    pub(super) gap: Option<Gap>,
+pub(crate) struct Update {
+    pub(crate) number: Number,
+    pub(crate) position: Position,
+    pub(crate) progress: Option<Progress>,
+    pub(crate) first_hash: Option<u64>,
+    pub(crate) gap: Option<Gap>,
 }
 
 /// A whole new file that waits for its transaction.
@@ -53,7 +55,7 @@ struct DeferredFile {
     longest_event: usize,
 }
 
-pub(super) struct Committer {
+pub(crate) struct Committer {
     writer: String,
     batch_length_max: usize,
     /// What an entry adds to a batch beside its value.
@@ -66,12 +68,12 @@ pub(super) struct Committer {
     unconfirmed: Vec<Update>,
     foreign_changes: u32,
     /// How many events it has appended or deferred.
-    pub(super) taken_events: usize,
+    pub(crate) taken_events: usize,
 }
 
 impl Committer {
     /// `daily_limit` is that of the principal, in bytes.
-    pub(super) fn new(stream: &str, daily_limit: Option<u64>) -> Committer {
+    pub(crate) fn new(stream: &str, daily_limit: Option<u64>) -> Committer {
         // A batch of nearly the whole limit would wait until the principal has written nothing for a day.
         let share = daily_limit
             .map_or(usize::MAX, |limit| usize::try_from(limit / 4).unwrap_or(usize::MAX));
@@ -89,7 +91,7 @@ impl Committer {
     }
 
     /// Whether a batch of so many entries and bytes takes no further one.
-    pub(super) fn is_full(&self, entries: usize, bytes: usize) -> bool {
+    pub(crate) fn is_full(&self, entries: usize, bytes: usize) -> bool {
         // The receipts of a batch then fit into one request.
         entries >= RECEIPTS_MAX || bytes + entries * self.entry_length >= self.batch_length_max
     }
@@ -105,7 +107,7 @@ impl Committer {
     }
 
     /// Takes all events of a file for a transaction with the next files, if it can share one. Returns whether it has.
-    pub(super) fn defer(
+    pub(crate) fn defer(
         &mut self,
         source: &mut Source<'_>,
         update: &Update,
@@ -147,7 +149,7 @@ impl Committer {
 
     /// # Errors
     /// [`Error::Outdated`] also if a file turns out to need several transactions. The next pass reads it again.
-    pub(super) fn send_deferred(&mut self, source: &mut Source<'_>) -> Result<(), Error> {
+    pub(crate) fn send_deferred(&mut self, source: &mut Source<'_>) -> Result<(), Error> {
         let deferred = std::mem::take(&mut self.deferred);
         let mut rest = &deferred[..];
         while !rest.is_empty() {
@@ -164,7 +166,7 @@ impl Committer {
     }
 
     /// How many of these events the next transaction takes. An event in pieces travels alone.
-    pub(super) fn next_batch(&self, queue: &[QueuedEvent]) -> usize {
+    pub(crate) fn next_batch(&self, queue: &[QueuedEvent]) -> usize {
         let mut bytes = 0;
         let fits = |(place, queued): &(usize, &QueuedEvent)| {
             bytes += queued.event.bytes.len();
@@ -177,7 +179,7 @@ impl Committer {
     ///
     /// # Errors
     /// Also if one event alone is too large.
-    pub(super) fn commit(
+    pub(crate) fn commit(
         &mut self,
         source: &mut Source<'_>,
         update: Update,
@@ -317,7 +319,7 @@ impl Committer {
     }
 
     /// Writes the mark of `--from-end`.
-    pub(super) fn commit_start(source: &mut Source<'_>) -> Result<(), Error> {
+    pub(crate) fn commit_start(source: &mut Source<'_>) -> Result<(), Error> {
         let skipped_events =
             source.catalog.all().map(|(_, known)| known.position.cursor.events).sum();
         let start = Start { skipped_files: source.catalog.len() as u64, skipped_events };
@@ -332,7 +334,7 @@ impl Committer {
     }
 
     /// Stores the keys of rows that are not sent now: `--from-end` skips them, or they were sent without a key.
-    pub(super) fn commit_keys(
+    pub(crate) fn commit_keys(
         source: &mut Source<'_>,
         mut rows: &[(KeyHash, Span)],
     ) -> Result<(), Error> {
@@ -363,7 +365,7 @@ impl Committer {
     ///
     /// # Errors
     /// Also if another process keeps writing them.
-    pub(super) fn reload(&mut self, source: &mut Source<'_>) -> Result<(), Error> {
+    pub(crate) fn reload(&mut self, source: &mut Source<'_>) -> Result<(), Error> {
         let before = source.catalog.newest_index();
         self.deferred.clear();
         source.load()?;

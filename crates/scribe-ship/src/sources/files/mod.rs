@@ -1,0 +1,8 @@
+//! Which files there are, and which events they have. Nothing here asks the ledger.
+
+pub(super) mod lines;
+pub(super) mod listing;
+pub(super) mod reading;
+pub(super) mod snapshot;
+pub(super) mod spool;
+pub(super) mod survey;
