@@ -35,16 +35,14 @@
 
 pub mod client;
 pub mod verify;
-pub mod wire;
 
 mod erased;
 mod error;
 mod outcome;
 mod retry;
-mod tls;
-mod transport_error;
 
 pub use client::{Client, ClientBuilder, QueryRequest, Wait};
+#[doc(inline)]
 pub use code::ErrorCode;
 pub use erased::{ErasedVersion, IncludedErasure};
 pub use error::{Error, TransportError, VerificationError};
@@ -53,48 +51,33 @@ pub use retry::RetryPolicy;
 pub use scribe_proof::erasure::{Ground, Keys};
 #[doc(no_inline)]
 pub use scribe_proof::{AsOf, Included, Policy, Search, VerifierKey};
+#[doc(inline)]
+pub use scribe_protocol::wire;
+#[doc(inline)]
 pub use token::Token;
 pub use verify::{FilePin, IncludedValue, Latest, MemoryPin, PinStore, VerifyingClient, Written};
 pub use wire::Outcome;
 
 // The rest is for the ledger's own crates, and may change with any release.
 #[doc(hidden)]
-pub mod address;
-#[doc(hidden)]
-pub mod code;
-#[doc(hidden)]
 pub mod description_list;
 #[doc(hidden)]
 pub mod erasure_list;
-#[doc(hidden)]
-pub mod event_list;
-#[doc(hidden)]
-pub mod import_keys;
-#[doc(hidden)]
-pub mod limits;
 #[cfg(feature = "metrics")]
 #[doc(hidden)]
 pub mod metric_values;
+
 #[cfg(feature = "metrics")]
 #[doc(hidden)]
-pub mod metrics;
-#[doc(hidden)]
-pub mod names;
-#[doc(hidden)]
-pub mod order_file;
-#[doc(hidden)]
-pub mod permissions;
-#[doc(hidden)]
-pub mod schema;
-#[doc(hidden)]
-pub mod token;
-#[doc(hidden)]
-pub mod transport;
-#[doc(hidden)]
-pub mod witness;
+pub use scribe_protocol::metrics;
 #[cfg(feature = "zones")]
 #[doc(hidden)]
-pub mod zones;
+pub use scribe_protocol::zones;
+#[doc(hidden)]
+pub use scribe_protocol::{
+    address, code, event_list, import_keys, limits, names, order_file, permissions, schema, tls,
+    token, transport, witness,
+};
 
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]

@@ -3,8 +3,8 @@
 //! Nothing here drops or changes an event for its content.
 
 use bytes::Bytes;
-use scribe_client::event_list::EventList;
 use scribe_convert::input::without_mark;
+use scribe_protocol::event_list::EventList;
 
 use super::compression::{BodyCompression, foreign};
 use super::envelope::is_like_otlp;

@@ -206,7 +206,7 @@ pub(super) fn each_field<'a, E: From<Malformed>>(
 }
 
 pub(super) fn is_json(text: &[u8]) -> bool {
-    scribe_client::wire::event_content_type(text) == scribe_client::wire::MEDIA_JSON
+    scribe_protocol::wire::event_content_type(text) == scribe_protocol::wire::MEDIA_JSON
 }
 
 /// Whether the text begins with these bytes, if space does not count.

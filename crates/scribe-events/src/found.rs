@@ -1,6 +1,6 @@
 //! Collects the events of a body, within the limits of one request.
 
-use scribe_client::limits::MIB;
+use scribe_protocol::limits::MIB;
 
 use super::extent::Malformed;
 use super::reader::Doubt;

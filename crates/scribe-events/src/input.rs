@@ -4,12 +4,12 @@ use std::cell::Cell;
 use std::io::{self, BufRead};
 
 use bytes::Bytes;
-use scribe_client::limits::MIB;
-use scribe_client::wire;
-use scribe_client::wire::{MEDIA_JSON, STREAM_BODY_LENGTH_MAX, event_content_type};
 use scribe_convert::input::{Decoder, ENCODING_HINT, Encoding, without_mark};
 use scribe_convert::rows;
 use scribe_convert::rows::CsvObjects;
+use scribe_protocol::limits::MIB;
+use scribe_protocol::wire;
+use scribe_protocol::wire::{MEDIA_JSON, STREAM_BODY_LENGTH_MAX, event_content_type};
 
 use super::envelope::{embedded_object, list_at, omits_list};
 use super::extent::Text;

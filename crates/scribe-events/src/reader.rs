@@ -3,7 +3,7 @@
 //! The first lines decide whether the text has *lines* or JSON *documents*, because a pipe may never end. No content
 //! stops the reader: what it does not understand is an event of text, and its [`Sink`] hears of each doubt.
 
-use scribe_client::limits::MIB;
+use scribe_protocol::limits::MIB;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 

@@ -14,5 +14,5 @@ mod progress_log;
 pub mod publisher;
 pub mod sequencer;
 
-pub use scribe_client::zones;
+pub use scribe_protocol::zones;
 use scribe_store::{access, archive, codec, keys, ledger, limits, store, world};

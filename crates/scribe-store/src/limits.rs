@@ -13,17 +13,17 @@ pub const VALUE_LENGTH_CEILING: usize = 32 * MIB;
 /// old entries invalid.
 pub const METADATA_LENGTH_MAX: usize = scribe_proof::leaf::METADATA_LENGTH_MAX;
 /// Operations in one transaction: a transaction is one frame, and its position is a 16-bit number in the leaf.
-pub const TRANSACTION_OPERATIONS_MAX: usize = scribe_client::wire::TRANSACTION_OPERATIONS_MAX;
+pub const TRANSACTION_OPERATIONS_MAX: usize = scribe_protocol::wire::TRANSACTION_OPERATIONS_MAX;
 /// Erasure entries of one order. They are one transaction.
 pub const ERASURES_AT_ONCE_MAX: usize = TRANSACTION_OPERATIONS_MAX;
 /// Bytes of keys, metadata and values in one transaction.
-pub const TRANSACTION_BYTES_MAX: usize = scribe_client::limits::TRANSACTION_BYTES_MAX;
+pub const TRANSACTION_BYTES_MAX: usize = scribe_protocol::limits::TRANSACTION_BYTES_MAX;
 /// Idempotency key of a client; the ledger keeps only its hash.
 pub const IDEMPOTENCY_KEY_LENGTH_MAX: usize = 255;
 /// How long the outcome of a write is remembered under its idempotency key, in ledger time (24 hours). The documents and
 /// the help of the command line repeat the number. The step between
 /// two entries counts as one hour at most.
-pub const IDEMPOTENCY_WINDOW_MS: u64 = scribe_client::limits::IDEMPOTENCY_WINDOW_MS;
+pub const IDEMPOTENCY_WINDOW_MS: u64 = scribe_protocol::limits::IDEMPOTENCY_WINDOW_MS;
 /// A sole voter whose clock is further ahead of the newest time it has seen asks the operator (7 days). A laptop that
 /// was off for a weekend must simply work.
 pub const CLOCK_LEAP_MAX_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
@@ -161,7 +161,7 @@ pub const BULK_RESULTS_BYTES_MAX: usize = 32 * MIB;
 /// Unread results of all bulk uploads, beyond the first MiB of each.
 pub const BULK_RESULTS_ALL_BYTES_MAX: usize = 64 * MIB;
 /// Entries, versions or keys in one listing page.
-pub const PAGE_LIMIT_MAX: usize = scribe_client::limits::PAGE_LIMIT_MAX;
+pub const PAGE_LIMIT_MAX: usize = scribe_protocol::limits::PAGE_LIMIT_MAX;
 /// Page size when the client names none.
 pub const PAGE_LIMIT_DEFAULT: usize = 100;
 /// Bytes of entries in one page of `/v1/entries`; `next` in the page says where to go on.
@@ -177,9 +177,9 @@ pub fn groups_fill_page(values: usize, bytes: usize) -> bool {
 }
 
 /// Keys in one `POST /v1/keys:get`.
-pub const KEYS_GET_MAX: usize = scribe_client::wire::KEYS_GET_MAX;
+pub const KEYS_GET_MAX: usize = scribe_protocol::wire::KEYS_GET_MAX;
 /// Receipts in one `POST /v1/receipts`: about 2 MB, 15 MB with the longest metadata.
-pub const RECEIPTS_MAX: usize = scribe_client::wire::RECEIPTS_MAX;
+pub const RECEIPTS_MAX: usize = scribe_protocol::wire::RECEIPTS_MAX;
 /// Longer values are left out of watch events; the client reads them by leaf index.
 pub const WATCH_VALUE_LENGTH_MAX: usize = 64 * 1_024;
 /// Watchers at once on one node.
@@ -374,4 +374,4 @@ pub(crate) const CLIENTS_BYTES_MAX: usize = HTTP_BODIES_BYTES_MAX
 const _: () = assert!(CACHES_BYTES_MAX + CLIENTS_BYTES_MAX <= 928 * MIB);
 
 /// 1,048,576 bytes.
-pub const MIB: usize = scribe_client::limits::MIB;
+pub const MIB: usize = scribe_protocol::limits::MIB;

@@ -2,8 +2,8 @@
 
 use std::io;
 
-use scribe_client::wire::NotReady;
-pub(crate) use scribe_client::wire::NotReadyCause as Cause;
+use scribe_protocol::wire::NotReady;
+pub(crate) use scribe_protocol::wire::NotReadyCause as Cause;
 
 /// A client gets 503 for it, and the publisher tries again. `more` follows the words of the cause.
 pub(crate) fn error(cause: Cause, more: &str) -> io::Error {

@@ -6,16 +6,17 @@ use std::fs;
 use crate::tidy::root;
 
 /// Each crate in `crates/`, with the crates that it may depend on, directly or indirectly.
-const LAYERS: [(&str, &str); 12] = [
-    ("scribe", "http node audit store ship postgres events client convert proof"),
-    ("scribe-http", "node audit store events client convert proof"),
-    ("scribe-node", "store client convert proof"),
-    ("scribe-audit", "store client convert proof"),
-    ("scribe-store", "client convert proof"),
-    ("scribe-ship", "events client convert proof"),
-    ("scribe-postgres", "client proof"),
-    ("scribe-events", "client convert proof"),
-    ("scribe-client", "proof"),
+const LAYERS: [(&str, &str); 13] = [
+    ("scribe", "http node audit store ship postgres events client convert protocol proof"),
+    ("scribe-http", "node audit store events client convert protocol proof"),
+    ("scribe-node", "store convert protocol proof"),
+    ("scribe-audit", "store client convert protocol proof"),
+    ("scribe-store", "convert protocol proof"),
+    ("scribe-ship", "events client convert protocol proof"),
+    ("scribe-postgres", "client protocol proof"),
+    ("scribe-events", "client convert protocol proof"),
+    ("scribe-client", "protocol proof"),
+    ("scribe-protocol", "proof"),
     ("scribe-convert", "proof"),
     ("scribe-web", "proof"),
     ("scribe-proof", ""),

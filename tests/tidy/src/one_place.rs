@@ -41,16 +41,17 @@ fn one_loop_runs_the_duties() {
 
 #[test]
 fn one_function_chooses_the_tls_provider() {
-    let rule = "call `scribe_client::tls_provider` (decision 49)";
+    let rule = "call `scribe_protocol::tls::tls_provider` (decision 49)";
     let directories = ["crates", "tests/nodes"];
-    only_in(rule, &directories, &["default_provider("], &["scribe-client/src/tls.rs"]);
+    only_in(rule, &directories, &["default_provider("], &["scribe-protocol/src/tls.rs"]);
 }
 
 #[test]
 fn forget_and_the_senders_share_their_stored_names() {
-    let rule = "`forget` must read what the senders write: use `scribe_client::names`";
+    let rule = "`forget` must read what the senders write: use `scribe_protocol::names`";
     let directories = [
         "crates/scribe-client/src",
+        "crates/scribe-protocol/src",
         "crates/scribe-node/src",
         "crates/scribe-postgres/src",
         "crates/scribe-ship/src",
@@ -69,7 +70,7 @@ fn forget_and_the_senders_share_their_stored_names() {
         "piece",
     ];
     for name in names {
-        only_in(rule, &directories, &[&format!("\"{name}\"")], &["scribe-client/src/names.rs"]);
+        only_in(rule, &directories, &[&format!("\"{name}\"")], &["scribe-protocol/src/names.rs"]);
     }
 }
 
@@ -97,7 +98,8 @@ fn tasks_start_boxed() {
 fn one_type_has_the_words_for_not_ready() {
     let rule = "`NotReady` writes and reads these words";
     let words = ["is being built:", "still sorting", "last attempt failed"];
-    let others = ["crates/scribe-client/src", "crates/scribe-postgres/src"];
+    let others =
+        ["crates/scribe-client/src", "crates/scribe-protocol/src", "crates/scribe-postgres/src"];
     only_in(rule, &[&NODE_SOURCES[..], &others].concat(), &words, &["wire/not_ready.rs"]);
 }
 

@@ -12,7 +12,7 @@ const FILE_LINES_MAX: usize = 900;
 const SKIPPED: [&str; 7] =
     [".git", "target", "scribe-data", "scribe-keys", "scribe-cluster", "node_modules", "snapshots"];
 
-pub(crate) const PACKAGES: [&str; 12] = [
+pub(crate) const PACKAGES: [&str; 13] = [
     "crates/scribe",
     "crates/scribe-events",
     "crates/scribe-ship",
@@ -21,6 +21,7 @@ pub(crate) const PACKAGES: [&str; 12] = [
     "crates/scribe-node",
     "crates/scribe-store",
     "crates/scribe-proof",
+    "crates/scribe-protocol",
     "crates/scribe-client",
     "crates/scribe-convert",
     "crates/scribe-postgres",
@@ -159,6 +160,7 @@ fn crates_keep_apart() {
     let mut broken = Report::new("nothing points back");
     for (package, never) in [
         ("crates/scribe-proof", ["scribe_client", "scribe::"]),
+        ("crates/scribe-protocol", ["scribe_client", "scribe::"]),
         ("crates/scribe-client", ["scribe::", "openraft"]),
         // The oracle shares only hashes and trees with the ledger.
         ("tests/oracle", ["scribe_client", "scribe::"]),

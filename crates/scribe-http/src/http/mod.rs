@@ -1,6 +1,6 @@
 //! The HTTP API. It translates between requests and the [`Node`], which makes all decisions about the ledger.
 //!
-//! The contract is `docs/api.md`; its types and error codes are in `scribe-client`, for servers and clients alike.
+//! The contract is `docs/api.md`; its types and error codes are in `scribe-protocol`, for servers and clients alike.
 //!
 //! ```text
 //! server/      accepts connections, closes those that stall

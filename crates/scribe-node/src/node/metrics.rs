@@ -4,7 +4,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use scribe_client::metrics::Scrape;
+use scribe_protocol::metrics::Scrape;
 
 use super::health::Ability;
 use super::{ExternalWitnessStats, Node};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use scribe_client::witness::WitnessAddress;
+use scribe_protocol::witness::WitnessAddress;
 
 use crate::archive::Bucket;
 use crate::archive::cursor::Cursor;

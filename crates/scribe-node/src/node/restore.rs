@@ -23,9 +23,9 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use scribe_client::wire::AccessChange;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
+use scribe_protocol::wire::AccessChange;
 
 use self::fetch::{Fetched, append, expect_same_job, fetch, on_disk};
 use self::first_start::{BEGINS, CUT, READ_REPLICA, RECOVERING, UNFINISHED, mark, unmark};

@@ -3,9 +3,9 @@
 use std::fmt::Display;
 use std::io;
 
-use scribe_client::wire::NotReady;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
+use scribe_protocol::wire::NotReady;
 
 use crate::cluster::peer::CallError;
 use crate::consensus::{NodeId, Restriction};

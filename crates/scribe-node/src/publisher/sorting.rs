@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use scribe_client::wire::{NotReady, NotReadyCause};
 use scribe_proof::index::TreeSize;
 use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, SystemKind};
+use scribe_protocol::wire::{NotReady, NotReadyCause};
 use tokio::time::Instant;
 
 use super::error::StateEntryError;

@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use prost::Message as _;
-use scribe_client::wire::{NotReady, NotReadyCause};
 use scribe_proof::field_index::IndexState;
 use scribe_proof::hash::{Hash, sha256};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, Leaf, SystemKind};
 use scribe_proof::order::State;
+use scribe_protocol::wire::{NotReady, NotReadyCause};
 
 use super::agree::{Agreement, Asks};
 use super::error::{PublishError, StateEntryError};

@@ -12,14 +12,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use scribe_client::transport::SetupError;
-use scribe_client::witness::{NoCosignature, Witness, WitnessAddress, for_witnesses};
 use scribe_proof::checkpoint::{Checkpoint, SignedCheckpoint};
 use scribe_proof::consistency;
 use scribe_proof::index::TreeSize;
 use scribe_proof::key::VerifierKey;
 use scribe_proof::signer_list::SignerList;
 use scribe_proof::witness::{AddCheckpoint, Cosignature, Refusal};
+use scribe_protocol::transport::SetupError;
+use scribe_protocol::witness::{NoCosignature, Witness, WitnessAddress, for_witnesses};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;

@@ -3,7 +3,7 @@
 //! The hash of a *derived* key confirms a guess of those values. So the write's fingerprint ends with a tag, and an
 //! erasure removes the hash. Each other key is *named*: its hash outlives an erasure, and a retry writes nothing.
 //!
-//! The texts are frozen, because a retry may come from another release. `scribe_client::import_keys` builds an import's.
+//! The texts are frozen, because a retry may come from another release. `scribe_protocol::import_keys` builds an import's.
 
 use crate::codec::Hex;
 use crate::ledger::filter::{DERIVED, SHARED, is_derived};
@@ -59,7 +59,7 @@ fn is_number(text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use scribe_client::import_keys::{import_line, import_line_after, import_mark};
+    use scribe_protocol::import_keys::{import_line, import_line_after, import_mark};
 
     use super::*;
 

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use reqwest::Url;
-use scribe_client::wire::{
-    Identity, Issuer, Public, SIGN_IN_VERSION, SignInChange, SignInRecord, SignInRules,
-};
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::{SIGN_IN_SUBTYPE, SystemKind};
+use scribe_protocol::wire::{
+    Identity, Issuer, Public, SIGN_IN_VERSION, SignInChange, SignInRecord, SignInRules,
+};
 
 use super::identities::Identities;
 use super::jwk;
@@ -200,7 +200,8 @@ pub fn is_safe_url(issuer_url: &str, url: &str) -> bool {
     let Ok(parsed) = Url::parse(url) else { return false };
     // The origin goes into the console's page and policy.
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:[]".contains(&byte);
-    let is_local = scribe_client::is_local(issuer_url) && scribe_client::is_local(url);
+    let is_local =
+        scribe_protocol::address::is_local(issuer_url) && scribe_protocol::address::is_local(url);
     (parsed.scheme() == "https"
         || (parsed.scheme() == "http" && is_local && issuer_url.starts_with("http:")))
         && parsed.host_str().is_some_and(|host| host.bytes().all(is_plain))

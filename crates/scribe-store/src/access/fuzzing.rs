@@ -124,7 +124,7 @@ pub fn access_record(data: &[u8]) {
 
 /// Inputs as this program writes them: target, name, bytes.
 pub fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
-    use scribe_client::wire::{
+    use scribe_protocol::wire::{
         ACCESS_VERSION, AccessChange, AccessRecord, AccessToken, HexHash, Principal, Public,
     };
 

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use scribe_client::wire::{Identity, Issuer};
 use scribe_proof::hash::{Hash, sha256};
+use scribe_protocol::wire::{Identity, Issuer};
 
 use super::jwk::Jwk;
 

@@ -1,6 +1,6 @@
 //! Who may do what, pure: principals, the keys they reach, and limits of their speed.
 //!
-//! The ledger's own entries say it ([`scribe_client::wire::AccessRecord`]). Folded in order, they give
+//! The ledger's own entries say it ([`scribe_protocol::wire::AccessRecord`]). Folded in order, they give
 //! [`rules::Rules`], the same on every node. The leader checks each write with the rules of the entries before it, so no entry by a principal
 //! follows the entry that removed it. Reads are checked by the node that answers.
 //!

@@ -1,9 +1,9 @@
 //! Which keys a name covers.
 
-pub use scribe_client::permissions::{may_read, may_write};
-use scribe_client::wire::Principal;
 use scribe_proof::erasure::Keys;
 use scribe_proof::readable::show_key;
+pub use scribe_protocol::permissions::{may_read, may_write};
+use scribe_protocol::wire::Principal;
 
 use super::not_allowed::NotAllowed;
 use crate::limits;
@@ -106,7 +106,7 @@ pub fn check_name(name: &str) -> Result<(), String> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use scribe_client::permissions::covers_key;
+    use scribe_protocol::permissions::covers_key;
 
     fn range<'a>(start: &'a str, end: &'a str) -> KeyRange<'a> {
         KeyRange { start: start.as_bytes(), end: Some(end.as_bytes()) }

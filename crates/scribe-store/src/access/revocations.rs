@@ -2,8 +2,8 @@
 //!
 //! Later grants are not repeated: the reason for going back may be that the later entries cannot be trusted.
 
-use scribe_client::permissions::covers_key;
-use scribe_client::wire::{
+use scribe_protocol::permissions::covers_key;
+use scribe_protocol::wire::{
     ACCESS_VERSION, AccessChange, AccessRecord, Identity, Principal, SignInChange,
 };
 
@@ -123,9 +123,9 @@ fn identities_left(older: &Rules, newer: &Rules, id: u64, name: &str) -> Option<
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use scribe_client::permissions::may_read;
-    use scribe_client::wire::Public;
     use scribe_proof::index::LeafIndex;
+    use scribe_protocol::permissions::may_read;
+    use scribe_protocol::wire::Public;
     use serde_json::{Value, json};
 
     use super::super::changes::{fold_entry, subtype_of};

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use scribe_client::wire::{
-    ACCESS_VERSION, Access, AccessChange, AccessRecord, KnownPrincipal, Principal, Public,
-};
 use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_protocol::wire::{
+    ACCESS_VERSION, Access, AccessChange, AccessRecord, KnownPrincipal, Principal, Public,
+};
 
 use super::identities::Identities;
 pub use super::not_allowed::NotAllowed;
@@ -267,7 +267,7 @@ pub fn parse(body: &[u8]) -> Option<AccessRecord> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use scribe_client::wire::{AccessToken, HexHash};
+    use scribe_protocol::wire::{AccessToken, HexHash};
 
     fn principal(name: &str, token: u8) -> Principal {
         Principal {

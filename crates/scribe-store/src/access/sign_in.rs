@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use scribe_client::wire::{Identity, Issuer, Principal};
 use scribe_proof::field::show_time;
 use scribe_proof::index::TreeSize;
+use scribe_protocol::wire::{Identity, Issuer, Principal};
 use serde_json::Value;
 
 use super::identities::credential_hash;

@@ -64,7 +64,7 @@ struct Clients {
 impl HttpConnector for Connector {
     fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
         let client = |is_local: bool| -> Result<_, Box<dyn std::error::Error + Send + Sync>> {
-            let builder = scribe_client::http_builder(true, None)?
+            let builder = scribe_protocol::address::http_builder(true, None)?
                 .connect_timeout(Duration::from_millis(limits::ARCHIVE_CONNECT_MS))
                 .user_agent(concat!("scribe/", env!("CARGO_PKG_VERSION")));
             Ok(if is_local { builder.no_proxy() } else { builder }.build()?)
@@ -91,7 +91,7 @@ impl HttpService for Service {
         let sending = time_to_send(request.body().content_length() as u64);
         let wait = sending + if self.is_slow.load(Ordering::Relaxed) { PROGRESS } else { SILENCE };
         let began = tokio::time::Instant::now();
-        let is_local = scribe_client::is_local(&request.uri().to_string());
+        let is_local = scribe_protocol::address::is_local(&request.uri().to_string());
         let request = reqwest::Request::try_from(request.map(reqwest::Body::wrap));
         let clients = if background::is_here() { &self.background } else { &self.http };
         let http = if is_local { &clients.local } else { &clients.remote };

@@ -90,7 +90,7 @@ impl fmt::Display for FormatLevel {
 }
 
 /// What to do about anything that needs a newer version.
-pub const NEWER_HINT: &str = scribe_client::NEWER_HINT;
+pub const NEWER_HINT: &str = scribe_protocol::limits::NEWER_HINT;
 
 /// A level that this program does not know. The message lacks its subject: put the file or the ledger before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

@@ -17,7 +17,7 @@ use rustls::{
     AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore,
     ServerConfig, SignatureScheme,
 };
-use scribe_client::tls_provider;
+use scribe_protocol::tls::tls_provider;
 
 use super::certificates::{PeerName, fingerprint};
 use super::{PkiError, RefusalCode};

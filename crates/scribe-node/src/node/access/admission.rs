@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::{AcqRel, Release};
 use std::time::Duration;
 
-use scribe_client::wire::Public;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 use scribe_proof::leaf::Leaf;
+use scribe_protocol::wire::Public;
 use tokio::time::Instant;
 
 use super::Access;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use scribe_client::wire::Issuer;
+use scribe_protocol::wire::Issuer;
 use serde::{Deserialize, Serialize};
 
 use crate::access::changes::is_safe_url;
@@ -55,7 +55,7 @@ impl From<reqwest::Error> for FetchError {
         let causes = std::iter::successors(error.source(), |cause| (*cause).source());
         let text =
             format!("{error}{}", String::from_iter(causes.map(|cause| format!(": {cause}"))));
-        let rejected = scribe_client::RejectedCertificate::behind(&error);
+        let rejected = scribe_protocol::tls::RejectedCertificate::behind(&error);
         let hint = if rejected.is_some_and(|certificate| certificate.has_unknown_issuer) {
             "; `ca_file` names a private CA"
         } else {
@@ -84,11 +84,12 @@ impl Fetcher {
     fn new(issuer: &Issuer) -> Result<Self, FetchError> {
         let ca_pem = issuer.ca_pem.as_deref().map(str::as_bytes);
         // A redirect could lead to another server, or to plain HTTP.
-        let mut builder = scribe_client::http_builder(!issuer.url.starts_with("http:"), ca_pem)
-            .map_err(|error| FetchError::Request(error.to_string()))?
-            .redirect(reqwest::redirect::Policy::none())
-            .user_agent(concat!("scribe/", env!("CARGO_PKG_VERSION")));
-        if scribe_client::is_local(&issuer.url) {
+        let mut builder =
+            scribe_protocol::address::http_builder(!issuer.url.starts_with("http:"), ca_pem)
+                .map_err(|error| FetchError::Request(error.to_string()))?
+                .redirect(reqwest::redirect::Policy::none())
+                .user_agent(concat!("scribe/", env!("CARGO_PKG_VERSION")));
+        if scribe_protocol::address::is_local(&issuer.url) {
             builder = builder.no_proxy();
         }
         let token = issuer.node_token_file.as_deref().map(|path| own_token(path, &issuer.url));

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use scribe_client::wire::Issuer;
 use scribe_proof::hash::sha256;
+use scribe_protocol::wire::Issuer;
 use serde::{Deserialize, Serialize};
 use tokio::sync::OnceCell;
 use tokio::time::Instant;

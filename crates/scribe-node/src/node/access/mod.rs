@@ -12,11 +12,11 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use scribe_client::wire::{
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_protocol::wire::{
     ACCESS_VERSION, AccessChange, AccessChanged, AccessLogEntry, AccessRecord, AccessRequest,
     SignInChange, SignInRecord, SignInRequest,
 };
-use scribe_proof::index::{LeafIndex, TreeSize};
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 

@@ -4,10 +4,10 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use scribe_client::wire::ForgetRequest;
 use scribe_proof::erasure::Keys;
 use scribe_proof::hash::{Hash, sha256};
 use scribe_proof::leaf::Metadata;
+use scribe_protocol::wire::ForgetRequest;
 use serde::Serialize;
 use serde_json::{Map, Value};
 use tokio::time::Instant;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
-use scribe_client::wire::{Issuer, SignInProvider, SignInRules};
+use scribe_protocol::wire::{Issuer, SignInProvider, SignInRules};
 
 use super::Access;
 use super::admission::AdmitError;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use scribe_client::wire::{AccessChanged, AccessRequest};
+use scribe_protocol::wire::{AccessChanged, AccessRequest};
 
 use crate::access::rules::Rules;
 use crate::cluster::peer::{Server, ServerStats};

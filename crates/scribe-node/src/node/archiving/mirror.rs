@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use scribe_client::wire::Public;
 use scribe_proof::SignedCheckpoint;
 use scribe_proof::index::TreeSize;
 use scribe_proof::tile::{Tile, TilePath};
+use scribe_protocol::wire::Public;
 use tokio::time::{Instant, sleep_until};
 
 use super::Archiving;

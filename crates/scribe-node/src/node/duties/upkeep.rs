@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use prost::Message as _;
-use scribe_client::address::is_local;
-use scribe_client::transport::{Trust, http_client};
-use scribe_client::wire::{self, Members};
 use scribe_proof::leaf::SystemKind;
+use scribe_protocol::address::is_local;
+use scribe_protocol::transport::{Trust, http_client};
+use scribe_protocol::wire::{self, Members};
 use tokio::time::Instant;
 
 use crate::backoff::Backoff;
@@ -31,7 +31,7 @@ const SEED_INTERVAL: Duration = Duration::from_millis(200);
 /// Pause between two searches for members that may have moved, and longest time for one.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(3);
 /// The response is not authenticated, so its length is limited.
-const MEMBERS_LENGTH_MAX: usize = scribe_client::limits::MIB;
+const MEMBERS_LENGTH_MAX: usize = scribe_protocol::limits::MIB;
 const CALL: Wait = Wait::Deadline(Duration::from_secs(2));
 /// A leader first waits for the members to catch up.
 const PROMOTE_CALL: Wait = Wait::Deadline(Duration::from_secs(5));

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use scribe_client::names::SOURCES;
 use scribe_proof::erasure::Keys;
 use scribe_proof::hash::sha256;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::query::records::Record;
 use scribe_proof::readable::{read_key, show_key};
+use scribe_protocol::names::SOURCES;
 use serde::{Deserialize, Serialize};
 
 use super::value_set::ValueSet;

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use scribe_client::names::PIECE;
 use scribe_proof::Metadata;
 use scribe_proof::filter::{Content, Version};
 use scribe_proof::query::{Evaluator, Outcome, Query, Report, counted};
+use scribe_protocol::names::PIECE;
 
 use super::pieces::Pieces;
 use super::strictness::{FilterRefusal, Spellings, matched_by_empty_string};

@@ -3,9 +3,9 @@
 use std::io;
 
 use futures::future::BoxFuture;
-use scribe_client::wire::{ERASURE_LIST_MAX, ErasureRuns, ErasureRunsRequest};
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_protocol::wire::{ERASURE_LIST_MAX, ErasureRuns, ErasureRunsRequest};
 
 use super::Erasing;
 use super::order::{OrderError, invalid};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use prost::Message as _;
-use scribe_client::wire::{Abilities, MemberLink};
+use scribe_protocol::wire::{Abilities, MemberLink};
 use tokio::time::Instant;
 
 use super::caught_up::CATCH_UP_TIMEOUT;

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use scribe_client::wire::Unsearched;
 use scribe_proof::Search;
 use scribe_proof::erasure::{Action, Ground};
 use scribe_proof::field_index::{ERASED, Place, TIME_END, UNREADABLE};
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_protocol::wire::Unsearched;
 
 use super::Proofs;
 use super::answers::twice;

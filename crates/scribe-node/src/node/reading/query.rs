@@ -7,8 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use scribe_client::names::OPERATION;
-use scribe_client::wire::QueryNote;
 use scribe_proof::erasure::{Action, Ground, Keys};
 use scribe_proof::evidence::signed::{ErasedCounts, code_of};
 use scribe_proof::filter::{Content, DAY_MS, Field, Version};
@@ -17,6 +15,8 @@ use scribe_proof::leaf::{LeafKind, Metadata};
 use scribe_proof::query::{
     EvaluatedVersion, Evaluator, Groups, Opener, Outcome, Query, Tally, TooManyValues, Undecided,
 };
+use scribe_protocol::names::OPERATION;
+use scribe_protocol::wire::QueryNote;
 use tokio::time::Instant;
 
 use super::stream_gaps::StreamGaps;

@@ -3,12 +3,12 @@
 use std::io;
 use std::ops::Range;
 
-use scribe_client::names::{GAPS, SOURCES};
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::{Content, Version};
 use scribe_proof::index::TreeSize;
 use scribe_proof::leaf::LeafKind;
 use scribe_proof::query::{Evaluator, Query, Tally};
+use scribe_protocol::names::{GAPS, SOURCES};
 
 use super::query::{ListedVersions, PageWanted, QueryError, Start, page};
 use crate::limits;

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use scribe_client::wire::QueryNote;
 use scribe_proof::description::Descriptions;
 use scribe_proof::filter::Role;
 use scribe_proof::query::{EvaluatedVersion, Outcome, Undecided};
 use scribe_proof::readable::show_key;
+use scribe_protocol::wire::QueryNote;
 
 /// The maximum number of streams that a page names.
 const GAPS_MAX: usize = 64;

@@ -7,16 +7,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use scribe_client::names;
-use scribe_client::schema::Schema;
-use scribe_client::schema::check::check;
-use scribe_client::schema::connectors::Connectors;
-use scribe_client::schema::defect::Defect;
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::Field;
 use scribe_proof::index::TreeSize;
 use scribe_proof::query::{Query, Tally};
 use scribe_proof::readable::line;
+use scribe_protocol::names;
+use scribe_protocol::schema::Schema;
+use scribe_protocol::schema::check::check;
+use scribe_protocol::schema::connectors::Connectors;
+use scribe_protocol::schema::defect::Defect;
 
 use super::{Reading, has_no_version};
 use crate::node::ReadError;

@@ -3,10 +3,10 @@
 use std::io;
 
 use futures::future::BoxFuture;
-use scribe_client::wire::QueryNote;
 use scribe_proof::evidence::signed::{SignedQuery, gaps_of};
 use scribe_proof::index::TreeSize;
 use scribe_proof::query::{Gap, Tally};
+use scribe_protocol::wire::QueryNote;
 
 use super::query::{Page, PageWanted, QueryError, Start, page, size_before};
 use super::sources::count_gaps;

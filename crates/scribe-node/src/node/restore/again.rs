@@ -1,9 +1,9 @@
 //! The requests by which a running copy repeats the erasures, holds and rules of a newer one. Pure.
 
 use bytes::Bytes;
-use scribe_client::wire::{ERASURE_INDEXES_MAX, ErasureRequest, ErasureView};
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_protocol::wire::{ERASURE_INDEXES_MAX, ErasureRequest, ErasureView};
 
 use super::owed::{LaterEntries, Numbered, Owed, is_guard};
 

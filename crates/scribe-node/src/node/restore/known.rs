@@ -4,9 +4,9 @@
 //! collects the sizes of the checkpoints that the archive, the witnesses and the operator have, and then compares them
 //! with what it has restored. A client may still have a larger checkpoint.
 
-use scribe_client::witness::{NoCosignature, Witness, for_witnesses};
 use scribe_proof::witness::AddCheckpoint;
 use scribe_proof::{SignedCheckpoint, TreeSize};
+use scribe_protocol::witness::{NoCosignature, Witness, for_witnesses};
 
 use super::Restored;
 use crate::archive::cursor::LOG_PREFIX;

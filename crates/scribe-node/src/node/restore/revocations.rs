@@ -5,9 +5,9 @@
 use std::io;
 
 use bytes::Bytes;
-use scribe_client::wire::AccessRequest;
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::{Leaf, LeafKind};
+use scribe_protocol::wire::AccessRequest;
 
 use super::kept::{leaves_of_lines, put_or_remove, read_if_there, to_lines};
 use crate::access::changes::{changes_rules, fold_entry};

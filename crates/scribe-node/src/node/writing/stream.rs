@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-pub use scribe_client::event_list::EventList;
-use scribe_client::names::PIECE;
-use scribe_client::wire::{MEDIA_JSON, StreamAppended, event_content_type};
 use scribe_proof::leaf::{LeafError, Metadata};
+pub use scribe_protocol::event_list::EventList;
+use scribe_protocol::names::PIECE;
+use scribe_protocol::wire::{MEDIA_JSON, StreamAppended, event_content_type};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 

@@ -1,5 +1,5 @@
-use scribe_client::wire::Public;
 use scribe_proof::index::LeafIndex;
+use scribe_protocol::wire::Public;
 use serde_json::json;
 
 use super::*;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use scribe_client::wire::QueryProgress;
 use scribe_proof::erasure::Erasure;
+use scribe_protocol::wire::QueryProgress;
 
 use crate::access::rules::Writer;
 use crate::ledger::erasures::Erasures;

@@ -3,11 +3,11 @@
 
 use std::io;
 
-use scribe_client::order_file::add_place;
 use scribe_proof::erasure::Keys;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::query::{Report, Tally, counted, grouped};
 use scribe_proof::readable::{line, show_key};
+use scribe_protocol::order_file::add_place;
 
 use super::caller::Visibility;
 use super::selection::{Selection, refused, whole_entry};

@@ -3,13 +3,13 @@
 use std::io;
 
 use futures::future::BoxFuture;
-use scribe_client::order_file::add_place;
-use scribe_client::wire::{
-    OrderFileEnd, OrderFilePage, OrderFileRequest, OrderLine, OrderNote, RemainingValues,
-};
 use scribe_proof::Receipt;
 use scribe_proof::erasure::{Action, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_protocol::order_file::add_place;
+use scribe_protocol::wire::{
+    OrderFileEnd, OrderFilePage, OrderFileRequest, OrderLine, OrderNote, RemainingValues,
+};
 
 use super::caller::{OrderCaller, Visibility};
 use super::status::{OrderEntry, fold_values, order_entries};

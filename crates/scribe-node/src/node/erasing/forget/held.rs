@@ -5,12 +5,12 @@
 
 use std::io;
 
-use scribe_client::wire::HeldPart;
 use scribe_proof::author::Author;
 use scribe_proof::erasure::{Action, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 use scribe_proof::query::grouped;
+use scribe_protocol::wire::HeldPart;
 
 use super::caller::{OrderCaller, Visibility};
 use super::selection::whole_entry;

@@ -6,9 +6,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use scribe_client::wire::OpenOrders;
 use scribe_proof::erasure::{Action, Keys};
 use scribe_proof::index::LeafIndex;
+use scribe_protocol::wire::OpenOrders;
 use tokio::time::Instant;
 
 use super::caller::OrderCaller;

@@ -4,17 +4,17 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use futures::future::BoxFuture;
-use scribe_client::schema::connectors::Connectors;
-use scribe_client::wire::{
-    ERASURE_INDEXES_MAX, ForgetPlan, ForgetRequest, HeldPart, ORDER_ENTRIES_MAX, OrderPart,
-    RemainingValues,
-};
 use scribe_proof::erasure::{Action, Keys};
 use scribe_proof::filter::{Content, Version};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 use scribe_proof::query::{Outcome, Query, Report, grouped};
 use scribe_proof::readable::show_key;
+use scribe_protocol::schema::connectors::Connectors;
+use scribe_protocol::wire::{
+    ERASURE_INDEXES_MAX, ForgetPlan, ForgetRequest, HeldPart, ORDER_ENTRIES_MAX, OrderPart,
+    RemainingValues,
+};
 
 use super::caller::OrderCaller;
 use super::doubts::{check_names, check_requests, check_search, is_stream, note_pending};

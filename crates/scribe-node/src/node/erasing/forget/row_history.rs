@@ -6,10 +6,10 @@
 use std::collections::VecDeque;
 use std::io;
 
-use scribe_client::names::operation::{DELETE, INSERT};
-pub(super) use scribe_client::names::{FORMER_KEY, LSN, MIGRATION, NEXT_KEY, OPERATION};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
+use scribe_protocol::names::operation::{DELETE, INSERT};
+pub(super) use scribe_protocol::names::{FORMER_KEY, LSN, MIGRATION, NEXT_KEY, OPERATION};
 
 use crate::limits::PAGE_LIMIT_MAX;
 use crate::store::Store;

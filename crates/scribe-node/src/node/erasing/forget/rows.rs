@@ -3,13 +3,13 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 
-use scribe_client::names::operation::{COPY, MOVE, MOVE_DELETE, REPAIR, REPAIR_DELETE, UPDATE};
-use scribe_client::schema::connectors::Connectors;
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::Field;
 use scribe_proof::index::LeafIndex;
 use scribe_proof::query::counted;
 use scribe_proof::readable::{line, show_key};
+use scribe_protocol::names::operation::{COPY, MOVE, MOVE_DELETE, REPAIR, REPAIR_DELETE, UPDATE};
+use scribe_protocol::schema::connectors::Connectors;
 use serde_json::{Map, Value};
 
 use super::row_history::{FORMER_KEY, MIGRATION, NEXT_KEY, OPERATION, RowReader, Stay};

@@ -1,13 +1,13 @@
 //! Reads where a person's data is, and refuses what could take another person's. Pure.
 
-use scribe_client::wire::bytes::from_base64;
-use scribe_client::wire::{FORGET_PLACES_MAX, ForgetRequest, ForgetSearch};
-use scribe_client::zones;
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::filter::{Field, Filter, FilterError};
 use scribe_proof::index::TreeSize;
 use scribe_proof::query::Query;
 use scribe_proof::readable::show_key;
+use scribe_protocol::wire::bytes::from_base64;
+use scribe_protocol::wire::{FORGET_PLACES_MAX, ForgetRequest, ForgetSearch};
+use scribe_protocol::zones;
 
 use crate::node::erasing::order::{OrderError, invalid};
 use crate::node::erasing::strictness::{FilterRefusal, expect_clear};

@@ -11,11 +11,11 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::RangeInclusive;
 
-use scribe_client::names;
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::{Content, Version};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::query::records::{Gap, GapKind, Number, Position};
+use scribe_protocol::names;
 use serde::de::DeserializeOwned;
 
 use crate::ledger::erasures::compact::CompactErasures as _;

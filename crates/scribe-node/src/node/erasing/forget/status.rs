@@ -3,10 +3,10 @@
 use std::io;
 
 use futures::future::BoxFuture;
-use scribe_client::order_file::add_place;
-use scribe_client::wire::{OrderStatus, WaitingRequests};
 use scribe_proof::erasure::{Action, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_protocol::order_file::add_place;
+use scribe_protocol::wire::{OrderStatus, WaitingRequests};
 
 use super::caller::{OrderCaller, Visibility};
 use super::held::{RecordState, StoredRecord, count_held, has_lapsed, lasting_holds, sees_pending};

@@ -2,14 +2,14 @@
 
 use std::io;
 
-use scribe_client::schema::Table;
-use scribe_client::schema::check::{check, names_of_renamed_columns};
-use scribe_client::schema::connectors::Connectors;
-use scribe_client::schema::defect::Defect;
 use scribe_proof::erasure::Keys;
 use scribe_proof::index::TreeSize;
 use scribe_proof::query::{Query, Tally};
 use scribe_proof::readable::line;
+use scribe_protocol::schema::Table;
+use scribe_protocol::schema::check::{check, names_of_renamed_columns};
+use scribe_protocol::schema::connectors::Connectors;
+use scribe_protocol::schema::defect::Defect;
 
 use super::selection::Selection;
 use crate::node::erasing::order::{OrderError, invalid};

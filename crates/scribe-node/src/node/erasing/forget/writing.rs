@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::io;
 
 use futures::future::BoxFuture;
-use scribe_client::wire::{
-    ERASURE_INDEXES_MAX, ORDER_ENTRIES_MAX, OrderPart, OrderRequest, OrderStatus,
-};
 use scribe_proof::erasure::{Erasure, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_protocol::wire::{
+    ERASURE_INDEXES_MAX, ORDER_ENTRIES_MAX, OrderPart, OrderRequest, OrderStatus,
+};
 
 use super::caller::OrderCaller;
 use super::held::partial_for_caller;

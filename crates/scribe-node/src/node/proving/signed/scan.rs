@@ -5,12 +5,12 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use scribe_client::names::SOURCES;
 use scribe_proof::Checkpoint;
 use scribe_proof::erasure::Keys;
 use scribe_proof::evidence::signed::{ListHasher, ResultNote, SignedQuery};
 use scribe_proof::filter::Rules;
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_protocol::names::SOURCES;
 
 use crate::cluster::messages::ResultRequest;
 use crate::ledger::erasures::compact::CompactErasures as _;
