@@ -4,6 +4,7 @@
 //! erased rows; the stream, if the token may read it; and files that begin with the rows of a position.
 
 use std::collections::{HashMap, HashSet};
+use std::rc::Rc;
 
 use scribe_client::ErrorCode;
 use scribe_convert::shell_word;
@@ -13,10 +14,11 @@ use super::error::Error;
 use super::files::listing::{FileListing, shown};
 use super::files::reading::{Events, Progress};
 use super::files::snapshot::Snapshot;
-use super::files::survey::{Depth, SurveyedFile};
+use super::files::survey::SurveyedFile;
 use super::ledger::{History, Order};
 use super::position::{Batch, Number, Span};
 use super::row_keys::{KeyHash, KeylessRows, KnownKeys, key_of, numbered};
+use super::settings::Depth;
 use super::source::{Identity, Source};
 use super::status::count_of;
 
@@ -91,10 +93,12 @@ impl Source<'_> {
         listing: &FileListing,
     ) -> Result<Vec<(KeyHash, Span)>, Error> {
         // The files are matched with their positions in the way that they were sent: without the key.
-        let names = std::mem::take(&mut self.format.row_key);
+        let keyed = Rc::clone(&self.settings);
+        self.settings = Rc::new(keyed.without_row_key());
+        let names = keyed.format().row_key.clone();
         let mut earlier = EarlierRows { names, ..EarlierRows::default() };
         let searched = self.search_earlier_rows(listing, &mut earlier);
-        self.format.row_key = earlier.names;
+        self.settings = keyed;
         let unknown = searched?.saturating_sub(earlier.found.len() as u64);
         earlier.keys.newest = self.keys.newest;
         self.keys = earlier.keys;
@@ -149,7 +153,7 @@ impl Source<'_> {
         }
         search(self, others, earlier)?;
         if !may_read && rows > earlier.found.len() as u64 {
-            let stream = &self.header.stream;
+            let stream = &self.header().stream;
             return Err(Error::refused(
                 format!(
                     "cannot add --row-key to this source: some of its rows are in no file, and this token may not read {stream}; nothing was written"
@@ -177,7 +181,7 @@ impl Source<'_> {
             None => self.identify(file, listing)?,
         };
         let Some((number, sent)) = identity.continuation() else { return Ok(()) };
-        let mut events = Events::open(&file.snapshot, &self.format, Progress::default())?;
+        let mut events = Events::open(&file.snapshot, self.format(), Progress::default())?;
         for (row, place) in self.walker().places(number, sent.cursor().events)? {
             let Some(event) = events.read()? else { break };
             earlier.add(&event.bytes, place, (number, row));
@@ -197,7 +201,7 @@ impl Source<'_> {
         // The rows' transaction can go on with other files, and the newest position ends one.
         let indexes = span.index..self.catalog.newest_index().map_or(0, |index| index + 1);
         let mut history =
-            History::new(self.ledger, &self.header.stream, indexes, Order::OldestFirst);
+            History::new(self.ledger, &self.header().stream, indexes, Order::OldestFirst);
         let mut pieces = Vec::new();
         loop {
             match history.read() {

@@ -7,10 +7,11 @@ use std::path::{Path, PathBuf};
 use scribe_events::input::InputFormat;
 
 use super::error::Error;
-use super::files::listing::{is_stream, pattern};
+use super::files::listing::{Lister, is_stream, pattern};
 use super::ledger::Ledger;
 use super::position::{Header, NAME_LENGTH_MAX};
-use super::settings::format::SourceSettings;
+use super::settings::recorded::{expect_row_key_of_stream, record_of, sources_of_stream};
+use super::settings::resolve::Flags;
 use super::source::Source;
 use super::status::Status;
 use crate::kinds::Kind;
@@ -34,7 +35,7 @@ pub fn needs_source(argument: &Path) -> bool {
 /// # Errors
 /// Also if the ledger cannot be asked.
 pub fn expect_no_row_key(ledger: &dyn Ledger, stream: &[u8]) -> Result<(), Error> {
-    SourceSettings::expect_row_key_of_stream(ledger, &Header::new("pipe", stream)?)
+    expect_row_key_of_stream(&sources_of_stream(ledger, &Header::new("pipe", stream)?)?, &[])
 }
 
 impl Advice {
@@ -60,8 +61,7 @@ impl Advice {
         let mut advice = Advice::for_stream(stream);
         let (names, header) = (ledger.source_names()?, Header::new(&advice.name, stream)?);
         for name in &names {
-            let recorded =
-                SourceSettings::of(ledger, &Header { name: name.clone(), ..header.clone() })?;
+            let recorded = record_of(ledger, &Header { name: name.clone(), ..header.clone() })?;
             let is_of_stream = recorded.is_some_and(|recorded| recorded.stream == header.stream);
             advice.existing.extend(is_of_stream.then(|| name.clone()));
         }
@@ -70,9 +70,9 @@ impl Advice {
         let name = advice.existing.first().cloned().or_else(|| free.find(|it| !names.contains(it)));
         advice.name = name.unwrap_or(advice.name);
         let header = Header { name: advice.name.clone(), ..header };
-        let source = Source::new(ledger, header, format, files, Status::new(|_| ()));
+        let (flags, status) = (Flags { header, format }, Status::new(|_| ()));
         if let Err(Error::NeedsRowKey { hints, fields, .. }) =
-            source.and_then(|source| source.with_kind(kind).with_settled_format())
+            Lister::new(files).and_then(|lister| Source::open(ledger, flags, kind, lister, status))
         {
             (advice.row_key, advice.hints) = (Some(fields), hints);
         }

@@ -12,7 +12,7 @@ use super::error::{Error, FileProblem, ProblemKind};
 use super::files::listing::{FileListing, shown};
 use super::files::reading::{Events, Progress};
 use super::files::snapshot::Snapshot;
-use super::files::survey::{Depth, SurveyedFile};
+use super::files::survey::SurveyedFile;
 use super::ledger::{History, Order};
 use super::logs::catalog::KnownPosition;
 use super::logs::compare::Comparison;
@@ -21,6 +21,7 @@ use super::matching::Fate;
 use super::position::{Batch, Gap, Number, Position, State};
 use super::private_hash::private_hash;
 use super::row_keys::KeylessRows;
+use super::settings::Depth;
 use super::source::{Identity, Source};
 use super::status::count_of;
 
@@ -240,7 +241,7 @@ impl Source<'_> {
         }
         let name = shown(&file.snapshot.file.path);
         let (mut missing, mut first_missing, mut equal_rows) = (0, None, HashMap::new());
-        let mut events = Events::open(&file.snapshot, &self.format, Progress::default())?;
+        let mut events = Events::open(&file.snapshot, self.format(), Progress::default())?;
         while let Some(row) = events.read()?.filter(|row| !file.is_unfinished(row)) {
             let ((fate, _), digest) = (matches.of(file, &row)?, digest_of(&row.bytes));
             let number = *equal_rows.entry(digest).and_modify(|count| *count += 1).or_insert(1_u32);
@@ -282,13 +283,13 @@ impl Source<'_> {
     }
 
     fn recorded_gaps(&self) -> Result<Vec<Gap>, Error> {
-        let key = self.header.gaps_key();
+        let key = self.header().gaps_key();
         // Each gap is followed by a position.
         let end = self.catalog.newest_index().map_or(0, |index| index + 1);
         let mut history = History::new(self.ledger, &key, 0..end, Order::OldestFirst);
         let mut gaps = Vec::new();
         while let Some(version) = history.read()? {
-            gaps.push(self.header.decode(&key, version.value.as_deref())?);
+            gaps.push(self.header().decode(&key, version.value.as_deref())?);
         }
         Ok(gaps)
     }

@@ -71,8 +71,8 @@ impl Source<'_> {
     /// One table from Windows makes its user add `--encoding`, which then applies to all the others of that directory.
     fn reads_otherwise_as_utf8(&self, file: &SurveyedFile) -> bool {
         let compare = || {
-            let as_utf8 = InputFormat { encoding: None, ..self.format.clone() };
-            let mut named = Events::open(&file.snapshot, &self.format, Progress::default())?;
+            let as_utf8 = InputFormat { encoding: None, ..self.format().clone() };
+            let mut named = Events::open(&file.snapshot, self.format(), Progress::default())?;
             let mut plain = Events::open(&file.snapshot, &as_utf8, Progress::default())?;
             let mut differs = false;
             while let Some(event) = plain.read()? {
@@ -80,7 +80,9 @@ impl Source<'_> {
             }
             Ok::<_, Error>(differs)
         };
-        self.format.csv.is_some() && self.format.encoding.is_some() && compare().unwrap_or(false)
+        self.format().csv.is_some()
+            && self.format().encoding.is_some()
+            && compare().unwrap_or(false)
     }
 
     fn decide_by_keys(&self, file: &SurveyedFile, identity: &Identity) -> Result<Decision, Error> {

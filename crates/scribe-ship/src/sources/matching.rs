@@ -124,7 +124,7 @@ impl Source<'_> {
 
 impl Matcher<'_, '_> {
     fn match_bytes(&mut self, file: &SurveyedFile, settled: usize) -> Result<(), Error> {
-        let mut events = Events::open(&file.snapshot, &self.source.format, Progress::default())?;
+        let mut events = Events::open(&file.snapshot, self.source.format(), Progress::default())?;
         let (mut rows, mut length) = (Vec::new(), 0);
         while let Some(row) = events.read()?.filter(|row| !file.is_unfinished(row)) {
             let key = self.keys.key_of(&row)?;
@@ -183,7 +183,8 @@ impl Matcher<'_, '_> {
 
     /// Gives each remaining row a stored one that is equal although its bytes differ.
     fn match_values(&mut self) -> Result<(), Error> {
-        let Source { ledger, header, catalog, .. } = self.source;
+        let Source { ledger, catalog, .. } = self.source;
+        let stream = &self.source.header().stream;
         self.open.retain(|_, it| !it.unmatched.is_empty());
         // The rows of an erased key are skipped whether they are equal or not.
         let mut open = Vec::from_iter(self.open.values_mut().filter(|it| !it.has_erased));
@@ -193,9 +194,8 @@ impl Matcher<'_, '_> {
         stored.sort_by_key(|it| it.place.index);
         // A position ends each transaction that has rows.
         let size = catalog.newest_index().map_or(0, |index| index + 1);
-        let digests = match ledger.digests(&header.stream, &stored, size) {
+        let digests = match ledger.digests(stream, &stored, size) {
             Err(Error::Ledger(error)) if error.code() == Some(ErrorCode::Forbidden) => {
-                let stream = &header.stream;
                 return Err(Error::unfit(
                     format!(
                         "row {} has a known --row-key and other bytes, and this token may not read {stream} to compare the two",

@@ -20,9 +20,9 @@
 //! other_sources.rs       whether another source has sent these files
 //! commit/                sends the new events of one file, in transactions with its position
 //! matching.rs            which rows of a file are stored; spellings.rs finds rewritten keys
-//! settings/              how the files are split, and whether they need a row key
 //! source.rs, logs/       which position a file belongs to, and which events it shares with earlier files
 //! files/, file_keys.rs   which files there are, and their events, faults and row keys
+//! settings/              how the files are split, and whether they need a row key
 //! row_keys.rs            --row-key; key_map.rs holds the keys in memory
 //! remote.rs              asks a node; rehearsal.rs keeps the writes of a dry run in memory
 //! ledger.rs              what a source needs of a ledger
@@ -62,3 +62,6 @@ mod spellings;
 pub mod status;
 #[cfg(test)]
 mod tests;
+
+pub use self::files::listing::Lister;
+pub use self::settings::resolve::Flags;

@@ -4,12 +4,12 @@ use super::error::Error;
 use super::files::listing::{FileListing, shown};
 use super::files::reading::{Events, Progress};
 use super::files::snapshot::Snapshot;
-use super::files::survey::Depth;
 use super::ledger::{RowComparer, RowCounts};
 use super::logs::catalog::Catalog;
 use super::logs::compare::{Comparer, SHARED_EVENTS_MAX};
 use super::position::Header;
 use super::row_keys::{KnownKeys, key_of};
+use super::settings::Depth;
 use super::source::Source;
 
 impl Source<'_> {
@@ -58,9 +58,9 @@ impl Source<'_> {
         &self,
         duplicate_of: impl Fn(&Header) -> Result<Option<String>, Error>,
     ) -> Result<(), Error> {
-        let Header { name: own, stream, .. } = &self.header;
+        let Header { name: own, stream, .. } = self.header();
         for name in self.ledger.source_names()?.into_iter().filter(|name| name != own) {
-            match duplicate_of(&Header { name: name.clone(), ..self.header.clone() }) {
+            match duplicate_of(&Header { name: name.clone(), ..self.header().clone() }) {
                 Ok(Some(found)) => {
                     return Err(Error::refused(
                         format!("{found} to {stream}, and {own} is a new source"),
@@ -91,9 +91,9 @@ impl Source<'_> {
         for listed in listing.files.iter().filter(|_| !keys.is_empty()) {
             let mut compare = || {
                 let snapshot = Snapshot::take(listed)?;
-                let mut events = Events::open(&snapshot, &self.format, Progress::default())?;
+                let mut events = Events::open(&snapshot, self.format(), Progress::default())?;
                 while let Some(row) = events.read()?.filter(|_| comparer.counts.equal == 0) {
-                    let key = key_of(&row.bytes, &self.format.row_key);
+                    let key = key_of(&row.bytes, &self.format().row_key);
                     for place in key.into_iter().flat_map(|key| keys.places_of(key)) {
                         comparer.add(row.bytes.clone(), place)?;
                     }
@@ -128,7 +128,7 @@ impl Source<'_> {
             }
             let compare = || {
                 let file = &self.survey(Snapshot::take(listed)?, Depth::Known)?;
-                let (ledger, format, known) = (self.ledger, &self.format, catalog.get(number));
+                let (ledger, format, known) = (self.ledger, self.format(), catalog.get(number));
                 Comparer { ledger, header, format, key: header.position_key(number), known, file }
                     .last_events()
             };

@@ -6,10 +6,10 @@ use serde::Serialize;
 
 use super::error::{Error, ProblemKind};
 use super::files::listing::{ListedFile, shown};
-use super::files::reading::is_document;
 use super::position::Gap;
 use super::rehearsal::Rehearsal;
 use super::sender::Sender;
+use super::settings::splitting::is_document;
 use super::skipped_files::Reason;
 use super::source::Source;
 use super::status::count_of;
@@ -103,7 +103,7 @@ impl Source<'_> {
                 ..sender.source.blank_preview(path)
             });
         }
-        let (header, key) = (&sender.source.header, sender.source.header.gaps_key());
+        let (header, key) = (sender.source.header(), sender.source.header().gaps_key());
         for version in rehearsal.records.borrow().get(&key).into_iter().flatten() {
             preview.gaps.push(header.decode(&key, version.value.as_deref())?);
         }
@@ -111,7 +111,7 @@ impl Source<'_> {
     }
 
     fn blank_preview(&self, path: &Path) -> FilePreview {
-        let noun = match &self.format {
+        let noun = match self.format() {
             format if format.csv.is_some() => "row",
             format if is_document(format) => "event",
             _ => "line",

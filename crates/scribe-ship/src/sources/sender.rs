@@ -17,13 +17,15 @@ use super::commit::transfer::{Report, Transfer};
 use super::decision::{Action, Decision};
 use super::error::{Error, FileProblem, ProblemKind};
 use super::files::listing::{FileId, FileListing, ListedFile, shown};
-use super::files::reading::{Progress, is_document};
+use super::files::reading::Progress;
 use super::files::snapshot::Snapshot;
-use super::files::survey::{Depth, SurveyedFile};
+use super::files::survey::SurveyedFile;
 use super::logs::compare::SHARED_EVENTS_MAX;
 use super::logs::walk::Overlap;
 use super::matching::RowMatches;
 use super::position::{Gap, GapKind, Number, Position, Stamp, State};
+use super::settings::Depth;
+use super::settings::splitting::is_document;
 use super::skipped_files::{Reason, SkippedFiles};
 use super::source::{Identity, Source};
 use super::status::count_of;
@@ -41,6 +43,8 @@ pub struct Sender<'a> {
     pub(super) source: Source<'a>,
     committer: Committer,
     pub(super) skipped_files: SkippedFiles,
+    /// The first position still has to be written again, with the kind.
+    has_unrecorded_kind: bool,
     restarts: HashMap<PathBuf, u32>,
     /// The files that have had new events since the last whole pass.
     sent: HashSet<FileId>,
@@ -73,7 +77,8 @@ impl<'a> Sender<'a> {
             source.expect_no_other_sender()?;
         }
         Ok(Sender {
-            committer: Committer::new(&source.header.stream, daily_limit),
+            committer: Committer::new(&source.header().stream, daily_limit),
+            has_unrecorded_kind: source.settings.has_unrecorded_kind(),
             source,
             skipped_files: SkippedFiles::default(),
             restarts: HashMap::new(),
@@ -128,7 +133,7 @@ impl<'a> Sender<'a> {
                     if vain_reloads > RESTARTS_MAX {
                         let rule = format!(
                             "the positions below {} name entries that the ledger lacks",
-                            self.source.header.prefix()
+                            self.source.header().prefix()
                         );
                         return Err(Error::refused(
                             rule,
@@ -179,8 +184,8 @@ impl<'a> Sender<'a> {
 
     /// Whether the ledger has another version of the newest position than this process knows.
     pub(super) fn is_outdated(&self) -> Result<bool, Error> {
-        let Source { ledger, header, catalog, .. } = &self.source;
-        let key = header.position_key(catalog.newest().unwrap_or(1));
+        let Source { ledger, catalog, .. } = &self.source;
+        let key = self.source.header().position_key(catalog.newest().unwrap_or(1));
         let found = ledger.latest(&[key])?.pop().flatten();
         Ok(found.map(|version| version.index) != self.newest_index())
     }
@@ -346,7 +351,7 @@ impl<'a> Sender<'a> {
             matches!(
                 self.skipped_files.get(file),
                 Some(Reason::NothingNew { has_unfinished_line: false })
-            ) && self.source.kind.is_some()
+            ) && self.source.settings.kind().is_some()
                 && self.source.catalog.of_file(file).is_none()
         };
         counts.eventless_files = listing.files.iter().filter(is_eventless).count() as u64;
@@ -359,7 +364,7 @@ impl<'a> Sender<'a> {
 
     /// Records a gap for each file that was held back, and is gone now. It has no position yet, so it gets one.
     fn record_unsent_files(&mut self, listing: &FileListing) -> Result<(), Error> {
-        let is_log = !is_document(&self.source.format);
+        let is_log = !is_document(self.source.format());
         // Compression keeps a file's time. A table may have grown since the last pass, so its name counts, too.
         let is_gone = |held: &ListedFile| {
             let is_compressed = |file: &ListedFile| {
@@ -426,7 +431,7 @@ impl<'a> Sender<'a> {
         }
         for snapshot in files {
             self.source.status.counts().surveyed_bytes += snapshot.file.stamp.size;
-            let file = self.source.survey(snapshot.clone(), self.source.first_depth);
+            let file = self.source.survey(snapshot.clone(), self.source.settings.first_depth());
             let problem = match &file {
                 Ok(file) => file.objection(),
                 Err(Error::File(problem)) => Some(problem),
@@ -602,9 +607,9 @@ impl<'a> Sender<'a> {
         }
         // A kind is permanent, so a source that began without one records it only once a file has fitted it.
         let fits_kind = file.length().events > 0 && file.objection().is_none();
-        if self.source.has_unrecorded_kind && fits_kind && self.source.catalog.newest().is_some() {
+        if self.has_unrecorded_kind && fits_kind && self.source.catalog.newest().is_some() {
             self.set_state(1, self.source.catalog.get(1).position.state, None)?;
-            self.source.has_unrecorded_kind = false;
+            self.has_unrecorded_kind = false;
         }
         let (number, sent) =
             identity.continuation().unwrap_or((self.source.catalog.len() + 1, Progress::default()));

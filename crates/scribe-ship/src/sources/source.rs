@@ -10,38 +10,35 @@
 
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 use scribe_events::input::InputFormat;
 
 use super::error::{Error, FileProblem, ProblemKind};
+use super::files::facts::facts_of;
 use super::files::listing::{FileId, FileListing, ListedFile, Lister, is_in_place, shown};
-use super::files::reading::{Events, Progress, splitting};
+use super::files::objections::objection_of_kind;
+use super::files::reading::{Events, Progress};
 use super::files::snapshot::Snapshot;
-use super::files::survey::{Depth, FileLength, SurveyedFile};
+use super::files::survey::{FileLength, SurveyedFile};
 use super::ledger::Ledger;
 use super::logs::catalog::{Catalog, FirstEvent, KnownPosition};
 use super::logs::compare::{Comparer, Comparison, SHARED_EVENTS_MAX};
 use super::logs::samples::{SampleCache, Walker};
 use super::position::{Batch, Gap, GapKind, Header, Number, Position, State};
 use super::row_keys::{KnownKeys, key_of, numbered};
+use super::settings::recorded::Recorded;
+use super::settings::resolve::{Flags, resolve};
+use super::settings::{Depth, Settings};
 use super::status::{Status, count_of};
 use crate::kinds::Kind;
 
 pub struct Source<'a> {
     pub(super) ledger: &'a dyn Ledger,
-    pub(super) header: Header,
-    pub(super) format: InputFormat,
-    /// That of `--kind`, or else the recorded one.
-    pub(super) kind: Option<&'static Kind>,
-    /// The first position, which later runs take the kind from, was written without it.
-    pub(super) has_unrecorded_kind: bool,
-    /// If the kind does without its row key, a part of the name of each file that cannot overlap another.
-    pub(super) required_name: Option<&'static str>,
+    pub(super) settings: Rc<Settings>,
     pub(super) catalog: Catalog,
     pub(super) keys: KnownKeys,
     pub(super) status: Status,
-    /// What the files must be while the source is new.
-    pub(super) first_depth: Depth,
     pub(super) is_following: bool,
     /// Whether `--from-end` still has to give the old files their positions.
     pub(super) is_from_end: bool,
@@ -88,39 +85,48 @@ pub(crate) struct SortedFiles<'a> {
 }
 
 impl<'a> Source<'a> {
-    /// Asks the ledger nothing yet.
+    /// Decides the source's settings. Its positions are not loaded yet.
     ///
     /// # Errors
-    /// An argument is a pipe, a device or a wrong pattern.
-    pub fn new(
+    /// The ledger refuses, the flags contradict its records, or the files are tables or lists and `--row-key` is missing.
+    pub fn open(
         ledger: &'a dyn Ledger,
-        header: Header,
-        format: InputFormat,
-        arguments: Vec<PathBuf>,
+        flags: Flags,
+        kind: Option<&'static Kind>,
+        mut lister: Lister,
         status: Status,
     ) -> Result<Source<'a>, Error> {
-        let lister = Lister::new(arguments)?;
-        Ok(Source {
+        let recorded = Recorded::read(ledger, &flags.header)?;
+        let settings = resolve(flags, &recorded, kind, &facts_of(&mut lister))?;
+        Ok(Source::new(ledger, settings, lister, status))
+    }
+
+    pub(super) fn new(
+        ledger: &'a dyn Ledger,
+        settings: Settings,
+        lister: Lister,
+        status: Status,
+    ) -> Source<'a> {
+        Source {
             ledger,
-            header: Header {
-                row_key: format.row_key.clone(),
-                splitting: splitting(&format),
-                ..header
-            },
-            format: InputFormat { keeps_bad_rows: true, ..format },
-            kind: None,
-            has_unrecorded_kind: false,
-            required_name: None,
+            settings: Rc::new(settings),
             catalog: Catalog::default(),
             keys: KnownKeys::default(),
             status,
-            first_depth: Depth::Whole,
             is_following: false,
             is_from_end: false,
             is_dry_run: false,
             samples: SampleCache::default(),
             lister,
-        })
+        }
+    }
+
+    pub(super) fn header(&self) -> &Header {
+        self.settings.header()
+    }
+
+    pub(super) fn format(&self) -> &InputFormat {
+        self.settings.format()
     }
 
     /// The same source for a dry run on this ledger.
@@ -131,12 +137,16 @@ impl<'a> Source<'a> {
     pub(super) fn load(&mut self) -> Result<(), Error> {
         // After a restore, an index may be that of another position.
         self.samples = SampleCache::default();
-        self.catalog.load(self.ledger, &self.header)?;
-        if self.has_row_key() { self.keys.load(self.ledger, &self.header) } else { Ok(()) }
+        self.catalog.load(self.ledger, self.settings.header())?;
+        if self.has_row_key() {
+            self.keys.load(self.ledger, self.settings.header())
+        } else {
+            Ok(())
+        }
     }
 
     pub(super) fn has_row_key(&self) -> bool {
-        !self.format.row_key.is_empty()
+        self.settings.has_row_key()
     }
 
     /// Whether a last line without a line end is left to the next run. A follower comes back to it by itself.
@@ -272,9 +282,9 @@ impl<'a> Source<'a> {
     }
 
     pub(super) fn survey(&self, snapshot: Snapshot, depth: Depth) -> Result<SurveyedFile, Error> {
-        let mut file = SurveyedFile::new(snapshot, &self.format, depth, !self.is_following)?;
-        if let Some(kind) = self.kind.filter(|_| file.whole.is_some())
-            && let Some(objection) = self.objection_of_kind(kind, &file)?
+        let mut file = SurveyedFile::new(snapshot, self.format(), depth, !self.is_following)?;
+        if let Some(kind) = self.settings.kind().filter(|_| file.whole.is_some())
+            && let Some(objection) = objection_of_kind(&self.settings, kind, &file)?
             && let Some(whole) = &mut file.whole
         {
             whole.objection = Some(objection);
@@ -285,8 +295,8 @@ impl<'a> Source<'a> {
     pub(super) fn walker(&self) -> Walker<'_> {
         Walker {
             ledger: self.ledger,
-            header: &self.header,
-            format: &self.format,
+            header: self.header(),
+            format: self.format(),
             catalog: &self.catalog,
             cache: &self.samples,
         }
@@ -381,11 +391,11 @@ impl<'a> Source<'a> {
         if at_end || stamp == file.snapshot.file.stamp || self.has_waiting_row(number) {
             return Ok(false);
         }
-        let mut events = Events::open(&file.snapshot, &self.format, Progress::default())?;
+        let mut events = Events::open(&file.snapshot, self.format(), Progress::default())?;
         if waiting_key.is_some() {
             let mut counts = HashMap::new();
             while let Some(row) = events.read()? {
-                let Some(key) = key_of(&row.bytes, &self.format.row_key) else { continue };
+                let Some(key) = key_of(&row.bytes, &self.format().row_key) else { continue };
                 let number = *counts.entry(key).and_modify(|count| *count += 1).or_insert(1);
                 if Some(numbered(key, number)) == waiting_key {
                     return Ok(false);
@@ -416,7 +426,7 @@ impl<'a> Source<'a> {
         from: Progress,
         to: Progress,
     ) -> Result<Option<Progress>, Error> {
-        let mut events = Events::open(&file.snapshot, &self.format, from)?;
+        let mut events = Events::open(&file.snapshot, self.format(), from)?;
         let end = to.cursor();
         for number in from.cursor().events + 1..=end.events {
             let left = end.bytes.saturating_sub(events.progress().cursor().bytes);
@@ -452,7 +462,7 @@ impl<'a> Source<'a> {
                 FirstEvent::Commitment(commitment) => {
                     if first_event.is_none() {
                         first_event =
-                            Events::open(&file.snapshot, &self.format, Progress::default())?
+                            Events::open(&file.snapshot, self.format(), Progress::default())?
                                 .read()?;
                     }
                     first_event.as_ref().is_some_and(|event| commitment.is_of(&event.bytes))
@@ -465,13 +475,13 @@ impl<'a> Source<'a> {
     }
 
     fn comparer<'b>(&'b self, number: Number, file: &'b SurveyedFile) -> Comparer<'b> {
-        let Source { ledger, header, format, catalog, .. } = self;
+        let (header, format) = (self.header(), self.format());
         Comparer {
-            ledger: *ledger,
+            ledger: self.ledger,
             header,
             format,
             key: header.position_key(number),
-            known: catalog.get(number),
+            known: self.catalog.get(number),
             file,
         }
     }
@@ -639,7 +649,7 @@ impl<'a> Source<'a> {
             let may_be_edited = found.equal + found.differing == 0
                 && (position.state == State::Closed || file.is_compressed)
                 && position.file == listed.name()
-                && self.format.csv.is_none()
+                && self.format().csv.is_none()
                 && file.length().events < position.cursor.events
                 && (self.catalog.of_file(listed) == Some(number)
                     || !self.catalog.has_its_file(number, listing));

@@ -122,7 +122,7 @@ impl Committer {
         update.position.batch = Batch::Events(events.len() as u64);
         let lengths = || events.iter().map(|queued| queued.event.bytes.len());
         let file = DeferredFile {
-            bytes: lengths().sum::<usize>() + source.header.encode(&update.position).len(),
+            bytes: lengths().sum::<usize>() + source.header().encode(&update.position).len(),
             longest_event: lengths().max().unwrap_or(0),
             events: std::mem::take(events),
             update,
@@ -267,7 +267,7 @@ impl Committer {
             record.unterminated = last.is_unterminated.then_some(last.event.bytes.len());
             record
         });
-        let Source { header, catalog, .. } = source;
+        let (header, catalog) = (source.header(), &source.catalog);
         let known = (update.number <= catalog.len()).then(|| catalog.get(update.number));
         let part = Part {
             gap: update.gap.as_ref().map(|gap| (header.gaps_key(), header.encode(gap))),
@@ -323,7 +323,7 @@ impl Committer {
         let skipped_events =
             source.catalog.all().map(|(_, known)| known.position.cursor.events).sum();
         let start = Start { skipped_files: source.catalog.len() as u64, skipped_events };
-        let (key, value) = (source.header.start_key(), source.header.encode(&start));
+        let (key, value) = (source.header().start_key(), source.header().encode(&start));
         match commit_alone(source, ConditionalPut { key, value, if_index: None })? {
             Commit::Appended(_) => source.catalog.has_start = true,
             Commit::ValueTooLong(error) | Commit::TooLarge(error) => {
@@ -395,14 +395,14 @@ fn commit_alone(source: &Source<'_>, record: ConditionalPut) -> Result<Commit, E
 }
 
 fn put_of_keys(source: &Source<'_>, keys: &KeyRecord) -> ConditionalPut {
-    let Source { header, keys: known, .. } = source;
+    let (header, known) = (source.header(), &source.keys);
     ConditionalPut { key: header.keys_key(), value: header.encode(keys), if_index: known.newest }
 }
 
 /// The key and index of the newest position. If that is unchanged, no restore has taken any position back.
 fn newest_other(source: &Source<'_>, written: Option<Number>) -> Option<(String, u64)> {
     let newest = source.catalog.newest().filter(|newest| Some(*newest) != written)?;
-    Some((source.header.position_key(newest), source.catalog.get(newest).index))
+    Some((source.header().position_key(newest), source.catalog.get(newest).index))
 }
 
 /// `value` is that of the entry before the position at `index`, if the position has entries.
@@ -429,7 +429,7 @@ fn record(source: &mut Source<'_>, update: Update, index: u64) {
     if let Some(gap) = gap.as_ref().filter(|_| !source.is_dry_run) {
         source
             .status
-            .say(format_args!("warning: gap: {gap}; {} records it", source.header.gaps_key()));
+            .say(format_args!("warning: gap: {gap}; {} records it", source.header().gaps_key()));
     }
     set_position(source, update, index);
 }

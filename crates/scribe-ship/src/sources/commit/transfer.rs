@@ -8,12 +8,13 @@ use super::batches::{Committer, QueuedEvent, Update};
 use crate::sources::error::Error;
 use crate::sources::file_keys::index_of;
 use crate::sources::files::listing::{FileId, FileListing};
-use crate::sources::files::reading::{Event, Events, Progress, is_document};
+use crate::sources::files::reading::{Event, Events, Progress};
 use crate::sources::files::survey::SurveyedFile;
 use crate::sources::logs::walk::Overlap;
 use crate::sources::matching::{Fate, RowMatches};
 use crate::sources::position::{Batch, Gap, GapKind, Number, Position, Span, State};
 use crate::sources::row_keys::KeyHash;
+use crate::sources::settings::splitting::is_document;
 use crate::sources::source::Source;
 
 /// A position with so many spans has about 4 kB.
@@ -94,7 +95,7 @@ impl Transfer<'_, '_> {
         let Some(whole) = &self.file.whole else { return Ok(()) };
         if self.source.has_row_key() {
             let mut rows = Vec::new();
-            let mut events = Events::open(&self.file.snapshot, &self.source.format, self.sent)?;
+            let mut events = Events::open(&self.file.snapshot, self.source.format(), self.sent)?;
             while let Some(event) = events.read()?.filter(|event| !self.file.is_unfinished(event)) {
                 if let (Fate::New, key) = self.matches.of(self.file, &event)? {
                     rows.push((key, Span { index: 0, batch: Batch::Skipped(1) }));
@@ -137,7 +138,7 @@ impl Transfer<'_, '_> {
         report: &mut Report,
     ) -> Result<FileEnd, Error> {
         let file = self.file;
-        let mut events = ReadAhead::open(file, &self.source.format, self.sent)?;
+        let mut events = ReadAhead::open(file, self.source.format(), self.sent)?;
         let mut known: Vec<Span> = Vec::new();
         loop {
             let (event, content_type) = match events.read()? {
@@ -203,7 +204,7 @@ impl Transfer<'_, '_> {
         let after = batch[count - 1].event.after;
         let mut update = self.update(after, is_at_end && count == queue.events.len());
         // By this gap, `scribe forget` finds the other parts of a line. A remainder always begins a batch.
-        let has_beginning = self.sent.cursor().inside_line || is_document(&self.source.format);
+        let has_beginning = self.sent.cursor().inside_line || is_document(self.source.format());
         if batch[0].event.is_remainder && has_beginning {
             update.gap = Some(self.source.gap(GapKind::SplitLine, self.number));
         }

@@ -84,6 +84,10 @@ impl ListedFile {
         self.path.to_string_lossy()
     }
 
+    pub(super) fn has_name_with(&self, part: &str) -> bool {
+        self.path.file_name().is_some_and(|name| name.to_string_lossy().contains(part))
+    }
+
     /// The paths that rotation may have turned into this one: `audit.log.1` and `audit.log` for `audit.log.1.gz`.
     pub(crate) fn earlier_names(&self) -> Vec<String> {
         let name = self.name();
@@ -228,8 +232,8 @@ pub(crate) fn is_in_place(position: &Position) -> bool {
 }
 
 /// Lists the files that the user has named.
-pub(crate) struct Lister {
-    pub(crate) arguments: Vec<PathBuf>,
+pub struct Lister {
+    arguments: Vec<PathBuf>,
     /// The hash of path and inode of each file in the last listing.
     last: Option<HashSet<u64>>,
 }
@@ -246,7 +250,7 @@ pub(crate) fn is_stream(argument: &Path) -> bool {
 impl Lister {
     /// # Errors
     /// An argument is a pipe, a device or a wrong pattern.
-    pub(crate) fn new(arguments: Vec<PathBuf>) -> Result<Lister, Error> {
+    pub fn new(arguments: Vec<PathBuf>) -> Result<Lister, Error> {
         let hint = "let the program write a file, and name that; without --source, the command reads a pipe";
         if arguments.is_empty() {
             return Err(Error::refused(
@@ -272,6 +276,10 @@ impl Lister {
             }
         }
         Ok(Lister { arguments, last: None })
+    }
+
+    pub(super) fn arguments(&self) -> &[PathBuf] {
+        &self.arguments
     }
 
     /// A directory that is read during a rename may show the file under neither name. So a listing counts only if it

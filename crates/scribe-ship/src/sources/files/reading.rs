@@ -18,6 +18,7 @@ use super::snapshot::Snapshot;
 use crate::sources::error::{Error, FileProblem, ProblemKind};
 use crate::sources::position::Cursor;
 use crate::sources::private_hash::private_hash;
+use crate::sources::settings::splitting::is_document;
 
 /// A longer line is several events. The rest of a transaction is for keys, metadata and the position. Each release must
 /// split a file into the same events, so this number is a part of the format.
@@ -26,26 +27,6 @@ const _: () = assert!(EVENT_LENGTH_MAX < TRANSACTION_BYTES_MAX);
 /// Bytes of events that the thread of a document hands over at once.
 const PARCEL_LENGTH: usize = 1 << 18;
 const WARNINGS_MAX: usize = 16;
-
-/// Whether files are split by their content, and not at each line end. Such a file is read from its start each time.
-pub(crate) fn is_document(format: &InputFormat) -> bool {
-    format.csv.is_some() || format.layout.events_in.is_some()
-}
-
-/// The flags that decide which events a file has. CSV must be valid text, so its encoding can differ from file to file.
-pub(crate) fn splitting(format: &InputFormat) -> String {
-    let encoding = format.encoding.map(|encoding| encoding.name()).filter(|name| *name != "UTF-8");
-    let encoding = encoding.map(|name| format!(" --encoding {name}")).unwrap_or_default();
-    match &format.layout.events_in {
-        Some(column) if format.csv.is_some() => format!("--csv --events-in {column}"),
-        None if format.csv.is_some() => format
-            .csv_header
-            .as_ref()
-            .map_or_else(|| "--csv".to_owned(), |names| format!("--csv --header {names}")),
-        Some(path) => format!("--events-in {path}{encoding}"),
-        None => format!("--lines{encoding}"),
-    }
-}
 
 /// Whether a name ends in `.csv` or `.tsv`, in any case, and also before the ending of a compressed file.
 pub(crate) fn has_table_name(path: &Path) -> bool {

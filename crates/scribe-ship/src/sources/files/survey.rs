@@ -8,12 +8,14 @@ use scribe_events::reader::{list_in_line, opens_json_of_several_lines};
 use scribe_events::review::{InputWarning, excerpt};
 
 use super::lines::EventEnd;
-use super::reading::{Event, Events, Progress, has_table_name, is_document};
+use super::reading::{Event, Events, Progress, has_table_name};
 use super::snapshot::Snapshot;
 use crate::sources::error::{Error, FileProblem, ProblemKind};
 use crate::sources::file_keys::FileKeys;
 use crate::sources::private_hash::private_hash;
 use crate::sources::row_keys::{KeyHash, ends_in_key, key_of};
+use crate::sources::settings::Depth;
+use crate::sources::settings::splitting::is_document;
 
 /// A single run waits so long for a document that was just saved, before it takes the document's end as final.
 const SAVED_AFTER: Duration = Duration::from_secs(2);
@@ -57,17 +59,6 @@ pub(crate) struct FileLength {
     pub(crate) events: u64,
     /// The sum of their lengths.
     pub(crate) bytes: u64,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Depth {
-    /// A log is only opened.
-    Known,
-    Whole,
-    /// As `Whole`, and each line must be UTF-8.
-    Text,
-    /// As `Whole`, and each line must be JSON.
-    Json,
 }
 
 impl SurveyedFile {

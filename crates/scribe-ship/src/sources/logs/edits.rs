@@ -15,11 +15,12 @@ use super::samples::Walker;
 use super::walk::{FileStart, Overlap, Walk};
 use crate::sources::error::{Error, FileProblem, ProblemKind};
 use crate::sources::files::listing::{FileListing, is_in_place};
-use crate::sources::files::reading::{Events, Progress, is_document};
+use crate::sources::files::reading::{Events, Progress};
 use crate::sources::files::survey::{FileLength, SurveyedFile};
 use crate::sources::ledger::StoredEvent;
 use crate::sources::position::{Batch, Number, Span, State};
 use crate::sources::private_hash::private_hash;
+use crate::sources::settings::splitting::is_document;
 use crate::sources::status::count_of;
 
 /// A new file may overlap so many newest positions.

@@ -10,10 +10,10 @@ use scribe_events::compressed_files::ENDINGS;
 
 use crate::sources::error::{Error, FileProblem, ProblemKind};
 use crate::sources::files::listing::{FileId, FileListing, is_in_place};
-use crate::sources::files::reading::is_document;
 use crate::sources::files::survey::SurveyedFile;
 use crate::sources::ledger::{History, Order};
 use crate::sources::position::{Number, State};
+use crate::sources::settings::splitting::is_document;
 use crate::sources::source::Source;
 
 /// Whether a name is a log's with a word after it, as `audit.log.all`. `app-error.log` is no form of `app`.
@@ -35,7 +35,7 @@ impl Source<'_> {
         is_known: bool,
         listing: &FileListing,
     ) -> Result<Option<Number>, Error> {
-        if is_document(&self.format) {
+        if is_document(self.format()) {
             return Ok(None);
         }
         let file = &surveyed.snapshot.file;
@@ -96,9 +96,9 @@ impl Source<'_> {
 
     /// When the position's file was last changed before its first events were sent.
     fn first_seen_ns(&self, number: Number) -> Result<i64, Error> {
-        let (key, versions) = (self.header.position_key(number), self.catalog.indexes_of(number));
+        let (key, versions) = (self.header().position_key(number), self.catalog.indexes_of(number));
         let mut history = History::new(self.ledger, &key, versions, Order::OldestFirst);
-        let (_, first) = history.read_position(&self.header)?.ok_or(Error::Outdated)?;
+        let (_, first) = history.read_position(self.header())?.ok_or(Error::Outdated)?;
         Ok(first.stamp.modified_ns)
     }
 }

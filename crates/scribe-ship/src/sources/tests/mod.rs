@@ -25,9 +25,11 @@ use scribe_proof::filter::{Content, Version};
 use scribe_proof::query::records::stream_with_gap;
 
 use self::memory::MemoryLedger;
+use super::Lister;
 use super::error::Error;
 use super::position::{Batch, Cursor, Gap, GapKind, Header, Position, Stamp, State};
 use super::sender::Sender;
+use super::settings::Settings;
 use super::source::Source;
 use super::status::Status;
 
@@ -37,8 +39,9 @@ fn header() -> Header {
 
 fn source<'a>(ledger: &'a MemoryLedger, directory: &Path) -> Source<'a> {
     let files = vec![directory.join("audit.log*")];
+    let settings = Settings::new(header(), InputFormat::default(), None);
     let mut source =
-        Source::new(ledger, header(), InputFormat::default(), files, Status::new(|_| ())).unwrap();
+        Source::new(ledger, settings, Lister::new(files).unwrap(), Status::new(|_| ()));
     source.is_following = true;
     source
 }

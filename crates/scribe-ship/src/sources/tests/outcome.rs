@@ -12,8 +12,10 @@ use crate::sources::check::CheckReport;
 use crate::sources::error::Error;
 use crate::sources::position::Header;
 use crate::sources::sender::Sender;
+use crate::sources::settings::Settings;
 use crate::sources::source::Source;
 use crate::sources::status::{Counts, Status};
+use crate::sources::{Flags, Lister};
 
 pub(super) struct Command {
     pub(super) ledger: MemoryLedger,
@@ -52,13 +54,21 @@ impl Command {
         }
     }
 
+    /// Takes `format` as it is.
     pub(super) fn source(&self) -> Source<'_> {
+        let (Flags { header, format }, lister, status) = self.arguments();
+        Source::new(&self.ledger, Settings::new(header, format, None), lister, status)
+    }
+
+    fn arguments(&self) -> (Flags, Lister, Status) {
         let said = Arc::clone(&self.said);
         let status = Status::new(move |line| *said.lock() += &format!("{line}\n"));
         let header = Header { name: self.name.clone(), ..header() };
-        let source =
-            Source::new(&self.ledger, header, self.format.clone(), self.files.clone(), status);
-        source.unwrap()
+        (
+            Flags { header, format: self.format.clone() },
+            Lister::new(self.files.clone()).unwrap(),
+            status,
+        )
     }
 
     pub(super) fn said(&self) -> String {
@@ -75,7 +85,8 @@ impl Command {
 
     /// Takes `format` for the flags of a command line, which may leave the format open or lack the row key.
     pub(super) fn run_as_typed(&self) -> Result<Outcome, Error> {
-        self.run_source(self.source().with_settled_format()?, false)
+        let (flags, lister, status) = self.arguments();
+        self.run_source(Source::open(&self.ledger, flags, None, lister, status)?, false)
     }
 
     fn run_source(&self, source: Source<'_>, from_end: bool) -> Result<Outcome, Error> {

@@ -68,7 +68,7 @@ fn files_share_transactions_and_each_position_follows_its_events() {
 fn position_inside_a_transaction_has_a_version_that_earlier_releases_reject() {
     let (_directory, command) = trail(3);
     command.run();
-    let header = command.source().header;
+    let header = command.source().header().clone();
     let version_of = |number| {
         let stored = command.ledger.latest(&[header.position_key(number)]).unwrap().remove(0);
         let record: serde_json::Value =

@@ -17,6 +17,7 @@ use scribe_ship::sources::row_keys::KeylessRows;
 use scribe_ship::sources::sender::Sender;
 use scribe_ship::sources::source::Source;
 use scribe_ship::sources::status::{Counts, Status, count_of};
+use scribe_ship::sources::{Flags, Lister};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
@@ -173,9 +174,9 @@ impl Job {
         let Job { arguments, header, remote, .. } = self;
         let output = arguments.client.output();
         let failed = |error: Error| failure(error, &header.name);
-        let source = self.source().map_err(failed)?;
+        let lister = self.lister().map_err(failed)?;
         let daily_limit = remote.expect_permissions(header, arguments.writes()).map_err(failed)?;
-        let source = source.with_settled_format().map_err(failed)?;
+        let source = self.source(lister).map_err(failed)?;
         if arguments.check {
             return self.check(source);
         }
@@ -238,21 +239,18 @@ impl Job {
         expect_nothing_pending(counts.unfinished_lines + counts.incomplete_files)?;
         if remote.verifying.is_some() {
             return self
-                .check(self.source().and_then(Source::with_settled_format).map_err(failed)?);
+                .check(self.lister().and_then(|lister| self.source(lister)).map_err(failed)?);
         }
         Ok(())
     }
 
-    fn source(&self) -> Result<Source<'_>, Error> {
-        let Job { arguments, header, format, remote, .. } = self;
-        Source::new(
-            remote,
-            header.clone(),
-            format.clone(),
-            arguments.files.clone(),
-            remote.status.clone(),
-        )
-        .map(|source| source.with_kind(arguments.kind))
+    fn lister(&self) -> Result<Lister, Error> {
+        Lister::new(self.arguments.files.clone())
+    }
+
+    fn source(&self, lister: Lister) -> Result<Source<'_>, Error> {
+        let flags = Flags { header: self.header.clone(), format: self.format.clone() };
+        Source::open(&self.remote, flags, self.arguments.kind, lister, self.remote.status.clone())
     }
 
     /// Follows the first pass, so that rejected files leave no description behind.

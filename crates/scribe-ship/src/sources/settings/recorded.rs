@@ -1,0 +1,83 @@
+//! The settings that the ledger has of a source, and of the other sources of its stream.
+
+use scribe_client::ErrorCode;
+use scribe_convert::shell_word;
+
+use crate::sources::error::Error;
+use crate::sources::ledger::Ledger;
+use crate::sources::position::{Header, Record};
+
+pub(crate) enum Recorded {
+    /// The source has no record yet. These others send to its stream, with their names.
+    New { others: Vec<(String, Record)> },
+    /// `first_position` decides the kind, and `record` all else.
+    Existing { record: Record, first_position: Option<Record> },
+}
+
+impl Recorded {
+    pub(crate) fn read(ledger: &dyn Ledger, header: &Header) -> Result<Recorded, Error> {
+        Ok(match record_of(ledger, header)? {
+            Some(record) => Recorded::Existing {
+                record,
+                first_position: first_of(ledger, &[header.position_key(1)])?,
+            },
+            None => Recorded::New { others: sources_of_stream(ledger, header)? },
+        })
+    }
+}
+
+/// `None` for a new source, and for records that loading the source will reject.
+pub(crate) fn record_of(ledger: &dyn Ledger, header: &Header) -> Result<Option<Record>, Error> {
+    // The keys come first, because a position may be older than the row key.
+    first_of(ledger, &[header.keys_key(), header.position_key(1)])
+}
+
+/// From the first of these keys that exists.
+fn first_of(ledger: &dyn Ledger, keys: &[String]) -> Result<Option<Record>, Error> {
+    for key in keys {
+        if let Some(version) = ledger.latest(std::slice::from_ref(key))?.pop().flatten() {
+            return Ok(version.value.and_then(|value| serde_json::from_slice(&value).ok()));
+        }
+    }
+    Ok(None)
+}
+
+/// The names and settings of the sources that send to a stream, except for those that this token cannot read.
+pub(crate) fn sources_of_stream(
+    ledger: &dyn Ledger,
+    header: &Header,
+) -> Result<Vec<(String, Record)>, Error> {
+    let mut sources = Vec::new();
+    for name in ledger.source_names()? {
+        let other = match record_of(ledger, &Header { name: name.clone(), ..header.clone() }) {
+            Err(Error::Ledger(error)) if error.code() == Some(ErrorCode::Forbidden) => None,
+            other => other?,
+        };
+        sources.extend(other.filter(|it| it.stream == header.stream).map(|it| (name, it)));
+    }
+    Ok(sources)
+}
+
+/// Refuses rows for a stream whose source has another row key: they would double its rows, and bring erased ones back.
+///
+/// # Errors
+/// One of `others` is such a source.
+pub(crate) fn expect_row_key_of_stream(
+    others: &[(String, Record)],
+    own_key: &[String],
+) -> Result<(), Error> {
+    for (name, Record { stream, row_key, .. }) in others {
+        if !row_key.is_empty() && row_key != own_key {
+            let fields = shell_word(scribe_proof::readable::line(&row_key.join(",")));
+            return Err(Error::refused(
+                format!(
+                    "the source {name} sends rows to {stream} with --row-key {fields}, so no others may come with another key or none; nothing was written"
+                ),
+                format!(
+                    "for the same table, name the file and use --source {name} --row-key {fields}; send other events to another stream"
+                ),
+            ));
+        }
+    }
+    Ok(())
+}
