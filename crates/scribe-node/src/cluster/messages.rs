@@ -259,39 +259,39 @@ pub(crate) struct LinksAnswer {
     pub(crate) unreachable: Vec<u64>,
 }
 
-/// A change for the leader to make.
+/// The encoding of an [`Admin`](super::admin::Admin), which the rest of the node uses.
 #[derive(Clone, PartialEq, Message)]
-pub struct AdminRequest {
-    /// One of [`admin`].
+pub(super) struct AdminRequest {
+    /// The number of the change.
     #[prost(uint32, tag = "1")]
-    pub action: u32,
+    pub(super) action: u32,
     /// The node to change.
     #[prost(uint64, tag = "2")]
-    pub node_id: u64,
+    pub(super) node_id: u64,
     /// With replace: the node that takes its place.
     #[prost(uint64, tag = "3")]
-    pub by: u64,
+    pub(super) by: u64,
     /// A new Raft address.
     #[prost(string, tag = "4")]
-    pub raft_addr: String,
+    pub(super) raft_addr: String,
     /// A new HTTP address.
     #[prost(string, tag = "5")]
-    pub http_addr: String,
+    pub(super) http_addr: String,
     /// With promote: the learner asks by itself, not an operator. With a signer list: no operator has sent it.
     #[prost(bool, tag = "6")]
-    pub by_itself: bool,
+    pub(super) by_itself: bool,
     /// With raise: the new format level. With admit: the highest one that the new node knows.
     #[prost(uint32, tag = "7")]
-    pub level: u32,
+    pub(super) level: u32,
     /// With raise: the feature that needs the level.
     #[prost(string, tag = "8")]
-    pub feature: String,
+    pub(super) feature: String,
     /// With declare or a signer list: the body of the entry.
     #[prost(bytes = "bytes", tag = "9")]
-    pub declaration: Bytes,
+    pub(super) declaration: Bytes,
     /// With a time mark: the time that must become final, in milliseconds since 1970.
     #[prost(uint64, tag = "10")]
-    pub time_ms: u64,
+    pub(super) time_ms: u64,
 }
 
 /// The outcome of a change.
@@ -440,67 +440,14 @@ pub fn parts(message: &impl Message) -> Vec<Bytes> {
     vec![message.encode_to_vec().into()]
 }
 
-/// Changes that the leader can make, and their outcomes. The numbers never change.
+/// The outcomes of a change. The numbers never change.
 pub mod admin {
-    /// Make a learner a voter.
-    pub(crate) const PROMOTE: u32 = 1;
-    /// Remove a member.
-    pub(crate) const REMOVE: u32 = 2;
-    /// Put a learner in the place of a voter.
-    pub(crate) const REPLACE: u32 = 3;
-    /// Hand leadership over.
-    pub(crate) const TRANSFER: u32 = 4;
-    /// The sender's own address has changed.
-    pub(crate) const SET_ADDRESS: u32 = 5;
-    /// Give a new node an id and make it a learner.
-    pub(crate) const ADMIT: u32 = 6;
-    /// Replace the ledger's key.
-    pub(crate) const ROTATE_KEY: u32 = 7;
-    /// Raise the ledger's format level.
-    pub(crate) const RAISE_LEVEL: u32 = 8;
-    /// Record the voters' archive settings as recorded in the ledger.
-    pub(crate) const RECORD_ARCHIVE: u32 = 9;
-    /// Add or drop a field index.
-    pub(crate) const DECLARE_INDEX: u32 = 10;
-    /// Commit a time mark.
-    pub(crate) const MARK_TIME: u32 = 11;
-    /// Append a signer list.
-    pub(crate) const LIST_SIGNERS: u32 = 12;
-
     /// Outcome: done.
     pub(crate) const DONE: u32 = 0;
     /// Outcome: the change breaks a rule.
     pub const REFUSED: u32 = 1;
     /// Outcome: not possible now, or not on this node.
     pub(crate) const UNAVAILABLE: u32 = 2;
-
-    /// The name of a change in logs.
-    pub fn name(action: u32) -> &'static str {
-        match action {
-            PROMOTE => "promote",
-            REMOVE => "remove",
-            REPLACE => "replace",
-            TRANSFER => "transfer",
-            SET_ADDRESS => "set address",
-            ADMIT => "admit",
-            ROTATE_KEY => "rotate the ledger key",
-            RAISE_LEVEL => "raise the format level",
-            RECORD_ARCHIVE => "record the archive",
-            DECLARE_INDEX => "declare an index",
-            LIST_SIGNERS => "append a signer list",
-            _ => "unknown",
-        }
-    }
-}
-
-impl AdminRequest {
-    /// The addresses in the request.
-    pub fn address(&self) -> crate::consensus::PeerAddress {
-        crate::consensus::PeerAddress {
-            raft_addr: self.raft_addr.clone(),
-            http_addr: self.http_addr.clone(),
-        }
-    }
 }
 
 impl AdminAnswer {

@@ -4,6 +4,7 @@
 //! what a member keeps beside its keys. [`crate::node`] answers the messages.
 
 pub mod address;
+pub(crate) mod admin;
 pub mod files;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]

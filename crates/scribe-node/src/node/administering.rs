@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use super::{Inner, Node};
-use crate::cluster::messages::{AdminAnswer, AdminRequest, admin};
+use crate::cluster::admin::{Admin, Author};
+use crate::cluster::messages::{AdminAnswer, admin};
 use crate::consensus::{ConsensusError, Leadership, NodeId};
+use crate::ledger::level::{Feature, FormatLevel};
 
 /// Longest time for a majority to confirm the leader before a change.
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -12,19 +14,14 @@ const ROUND_PAUSE: Duration = Duration::from_millis(50);
 
 impl Node {
     /// Carries out a request if this node leads.
-    pub(super) async fn administer_here(
-        &self,
-        sender: NodeId,
-        request: AdminRequest,
-    ) -> AdminAnswer {
+    pub(super) async fn administer_here(&self, sender: NodeId, request: Admin) -> AdminAnswer {
         let Inner { base, members, reading, archiving, proofs, rotation, .. } = &*self.inner;
         let consensus = &base.consensus;
         let own = consensus.node_id();
-        let id = request.node_id;
-        if request.action == admin::SET_ADDRESS {
+        if let Admin::SetAddress { node_id, address } = &request {
             // First: this node may need the moved node for its majority, or to have a leader.
-            match members.update_address(sender, id, request.address()).await {
-                Ok(()) if sender == id => {}
+            match members.update_address(sender, *node_id, address.clone()).await {
+                Ok(()) if sender == *node_id => {}
                 Ok(()) => return AdminAnswer::default(),
                 Err(text) => return AdminAnswer::refused(text),
             }
@@ -33,8 +30,8 @@ impl Node {
         let Leadership::Leading { term } = *self.base().leadership.borrow() else {
             return deposed();
         };
-        if request.action == admin::MARK_TIME {
-            return reading.mark_time_here(request.time_ms, term).await;
+        if let Admin::MarkTime { time_ms } = request {
+            return reading.mark_time_here(time_ms, term).await;
         }
         // Without a majority, a change could be neither finished nor undone.
         let confirming = async {
@@ -69,18 +66,22 @@ impl Node {
                 ..AdminAnswer::default()
             };
         }
-        let done = match request.action {
-            admin::PROMOTE => members.promote(id, request.by_itself).await,
+        let change = request.name();
+        let (node, done) = match request {
+            Admin::Promote { node_id, author } => {
+                (node_id, members.promote(node_id, author == Author::Node).await)
+            }
             // A leader cannot remove itself: the next leader does it.
-            admin::REMOVE | admin::REPLACE if id == own && consensus.voters().len() > 1 => {
+            Admin::Remove { node_id } | Admin::Replace { node_id, .. }
+                if node_id == own && consensus.voters().len() > 1 =>
+            {
                 self.hand_over().await;
                 return AdminAnswer::unavailable("leadership is being handed over".to_owned());
             }
-            admin::REPLACE if id == own => {
-                let by = request.by;
+            Admin::Replace { node_id, by } if node_id == own => {
                 return AdminAnswer {
                     hint: Some(format!(
-                        "`scribe cluster promote {by}`, then `scribe cluster remove {id}`"
+                        "`scribe cluster promote {by}`, then `scribe cluster remove {node_id}`"
                     )),
                     ..AdminAnswer::refused(
                         "the only voter cannot be replaced in one step: no other node can lead"
@@ -88,37 +89,53 @@ impl Node {
                     )
                 };
             }
-            admin::REMOVE => consensus.remove(id, &members.caught_up_members().await.1).await,
-            admin::REPLACE => {
+            Admin::Remove { node_id } => {
                 let answering = members.caught_up_members().await.1;
-                consensus.replace(id, request.by, &answering).await
+                (node_id, consensus.remove(node_id, &answering).await)
             }
-            admin::TRANSFER if id == own => Ok(()),
-            admin::TRANSFER => members.transfer(id).await,
-            admin::SET_ADDRESS => consensus.set_address(id, request.address()).await,
-            admin::ADMIT => match members.admit_member(request.address(), request.level).await {
-                Ok(node_id) => {
-                    return AdminAnswer { node_id, ..AdminAnswer::default() };
-                }
-                Err(error) => Err(error),
-            },
-            admin::ROTATE_KEY => return rotation.rotate_here().await,
-            admin::RECORD_ARCHIVE => return archiving.record_archive_here().await,
-            admin::DECLARE_INDEX => return proofs.declare_here(sender, &request).await,
-            admin::LIST_SIGNERS => return self.list_signers_here(sender, &request).await,
-            admin::RAISE_LEVEL => return members.raise_here(&request).await,
-            other => Err(ConsensusError::Refused(format!("unknown request {other}"))),
+            Admin::Replace { node_id, by } => {
+                let answering = members.caught_up_members().await.1;
+                (node_id, consensus.replace(node_id, by, &answering).await)
+            }
+            Admin::Transfer { node_id } if node_id == own => (node_id, Ok(())),
+            Admin::Transfer { node_id } => (node_id, members.transfer(node_id).await),
+            Admin::SetAddress { node_id, address } => {
+                (node_id, consensus.set_address(node_id, address).await)
+            }
+            Admin::Admit { address, level_max } => {
+                let admitted = members.admit_member(address, level_max).await;
+                return admitted.map_or_else(not_done, |node_id| AdminAnswer {
+                    node_id,
+                    ..AdminAnswer::default()
+                });
+            }
+            Admin::RotateKey => return rotation.rotate_here().await,
+            Admin::RecordArchive => return archiving.record_archive_here().await,
+            Admin::DeclareIndex { declaration } => {
+                return proofs.declare_here(sender, declaration).await;
+            }
+            Admin::ListSigners { entry, author } => {
+                return self.list_signers_here(sender, entry, author).await;
+            }
+            Admin::RaiseLevel { level, feature } => {
+                return members.raise_here(Feature::new(&feature, FormatLevel::new(level))).await;
+            }
+            Admin::MarkTime { .. } => unreachable!("a time mark has returned above"),
+            Admin::Unknown { action } => {
+                return AdminAnswer::refused(format!("unknown request {action}"));
+            }
         };
-        match done {
-            Ok(()) => {
-                let change = admin::name(request.action);
-                tracing::info!(change, node = id, "cluster changed");
-                AdminAnswer::default()
-            }
-            Err(ConsensusError::Refused(text)) => AdminAnswer::refused(text),
-            Err(error) => {
-                AdminAnswer { begun: true, ..AdminAnswer::unavailable(error.to_string()) }
-            }
+        if let Err(error) = done {
+            return not_done(error);
         }
+        tracing::info!(change, node, "cluster changed");
+        AdminAnswer::default()
+    }
+}
+
+fn not_done(error: ConsensusError) -> AdminAnswer {
+    match error {
+        ConsensusError::Refused(text) => AdminAnswer::refused(text),
+        error => AdminAnswer { begun: true, ..AdminAnswer::unavailable(error.to_string()) },
     }
 }

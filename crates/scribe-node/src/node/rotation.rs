@@ -13,7 +13,8 @@ use tokio::sync::{Mutex, oneshot};
 
 use super::base::{Base, outcome};
 use super::members::{AdminError, Members};
-use crate::cluster::messages::{AdminAnswer, AdminRequest, LedgerKeysMessage, admin, kind, parts};
+use crate::cluster::admin::Admin;
+use crate::cluster::messages::{AdminAnswer, LedgerKeysMessage, kind, parts};
 use crate::cluster::peer::{Lane, Wait};
 use crate::consensus::{ConsensusError, NodeId};
 use crate::keys;
@@ -55,8 +56,7 @@ impl KeyRotation {
     /// # Errors
     /// A voter cannot be reached, or no leader answered in time.
     pub async fn rotate_ledger_key(&self) -> Result<Rotated, AdminError> {
-        let request = AdminRequest { action: admin::ROTATE_KEY, ..AdminRequest::default() };
-        let answer = self.members.ask_leader(request).await?;
+        let answer = self.members.ask_leader(Admin::RotateKey).await?;
         Ok(Rotated { verifier_key: answer.verifier_key, index: LeafIndex::new(answer.index) })
     }
 

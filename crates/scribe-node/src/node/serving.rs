@@ -17,10 +17,11 @@ use super::base::REQUEST_TIMEOUT;
 use super::members::OwnMember;
 use super::status::status;
 use super::{Inner, Node};
+use crate::cluster::admin::Admin;
 use crate::cluster::messages::{
-    AdminAnswer, AdminRequest, ArchiveMessage, CheckpointMessage, CosignAnswer, CosignRequest,
-    JoinRequest, LedgerKeysMessage, LinksAnswer, MalformedMessage, PublishRequest, ResultRequest,
-    StatusAnswer, code, kind, parts,
+    AdminAnswer, ArchiveMessage, CheckpointMessage, CosignAnswer, CosignRequest, JoinRequest,
+    LedgerKeysMessage, LinksAnswer, MalformedMessage, PublishRequest, ResultRequest, StatusAnswer,
+    code, kind, parts,
 };
 use crate::cluster::peer::{Handler, Lane, RefusalCode, RemoteError, Request, Response};
 use crate::consensus::{ConsensusNode, Leadership, NodeId};
@@ -188,7 +189,7 @@ async fn answer(node: &Node, sender: NodeId, request: Request) -> Result<Respons
             None => Ok(reply(&())),
         },
         kind::ADMIN => {
-            let request = AdminRequest::decode(body).map_err(|error| malformed(&error))?;
+            let request = Admin::decode(body).map_err(|error| malformed(&error))?;
             Ok(reply(&node.administer_here(sender, request).await))
         }
         other => Err(malformed(&format_args!("message kind 0x{other:02x} is not known"))),
@@ -282,7 +283,7 @@ impl OwnMember for Inner {
         Box::pin(async { status(&Node { inner: self }).await })
     }
 
-    fn administer(self: Arc<Self>, request: AdminRequest) -> BoxFuture<'static, AdminAnswer> {
+    fn administer(self: Arc<Self>, request: Admin) -> BoxFuture<'static, AdminAnswer> {
         let own = self.base.consensus.node_id();
         Box::pin(async move { Node { inner: self }.administer_here(own, request).await })
     }

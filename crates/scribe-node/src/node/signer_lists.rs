@@ -1,6 +1,7 @@
 //! Appends the lists in which the ledger's owner names its keys. The node only checks that a list is true today. Whether
 //! its owner is trusted is for each verifier to decide.
 
+use bytes::Bytes;
 use scribe_proof::index::TreeSize;
 use scribe_proof::key::VerifierKey;
 use scribe_proof::leaf::SIGNERS_SUBTYPE;
@@ -9,7 +10,8 @@ use tokio::sync::oneshot;
 
 use super::base::outcome;
 use super::{AdminError, Feature, Node, Writer};
-use crate::cluster::messages::{AdminAnswer, AdminRequest, admin};
+use crate::cluster::admin::{Admin, Author};
+use crate::cluster::messages::AdminAnswer;
 use crate::consensus::NodeId;
 use crate::publisher::announced;
 use crate::sequencer::Reply;
@@ -37,12 +39,8 @@ impl Node {
         // Before the level rises, which cannot be undone.
         self.is_new_list(entry, is_by_operator).await?;
         members.require_level(Feature::SIGNER_LISTS).await?;
-        let request = AdminRequest {
-            action: admin::LIST_SIGNERS,
-            declaration: entry.to_text().into(),
-            by_itself: !is_by_operator,
-            ..AdminRequest::default()
-        };
+        let author = if is_by_operator { Author::Operator } else { Author::Node };
+        let request = Admin::ListSigners { entry: entry.to_text().into(), author };
         let size = TreeSize::new(members.ask_leader(request).await?.index);
         base.publish(size).await.map(drop).map_err(AdminError::unavailable)
     }
@@ -51,17 +49,18 @@ impl Node {
     pub(super) async fn list_signers_here(
         &self,
         sender: NodeId,
-        request: &AdminRequest,
+        body: Bytes,
+        author: Author,
     ) -> AdminAnswer {
         let base = self.base();
-        let entry = match SignerEntry::parse(&request.declaration) {
+        let entry = match SignerEntry::parse(&body) {
             Ok(entry) if base.format_level() >= Feature::SIGNER_LISTS.level => entry,
             Ok(_) => return AdminAnswer::refused("the format level has no signer lists".into()),
             Err(error) => return AdminAnswer::refused(error.to_string()),
         };
         let _listing = self.inner.listing_signers.lock().await;
         let within = |size: TreeSize| AdminAnswer { index: size.get(), ..AdminAnswer::default() };
-        match self.is_new_list(&entry, !request.by_itself).await {
+        match self.is_new_list(&entry, author == Author::Operator).await {
             Ok(true) => {}
             Ok(false) => return within(base.applied_size()),
             Err(AdminError::Refused { rule, hint }) => {
@@ -70,9 +69,8 @@ impl Node {
             Err(error) => return AdminAnswer::unavailable(error.to_string()),
         }
         let (answer, answered) = oneshot::channel();
-        let body = request.declaration.clone();
         let mut unit = base.preparer.system(SIGNERS_SUBTYPE, body, Reply::One(answer));
-        if !request.by_itself {
+        if author == Author::Operator {
             unit.writer = Writer::Operator(sender);
         }
         base.sequencer.submit(unit);

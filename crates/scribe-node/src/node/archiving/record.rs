@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use super::Archiving;
 use crate::archive::settings::Settings;
-use crate::cluster::messages::{AdminAnswer, AdminRequest, admin};
+use crate::cluster::admin::Admin;
+use crate::cluster::messages::AdminAnswer;
 use crate::consensus::{Leadership, Proposal, ProposalResult};
 use crate::node::base::duty::{Duty, Step, Wake};
 use crate::node::options::StartError;
@@ -117,8 +118,7 @@ impl Archiving {
             return Ok(None);
         }
         self.members.require_level(Feature::ARCHIVE_RECORD).await?;
-        let request = AdminRequest { action: admin::RECORD_ARCHIVE, ..AdminRequest::default() };
-        self.members.ask_leader(request).await?;
+        self.members.ask_leader(Admin::RecordArchive).await?;
         self.base.barrier().await.map_err(AdminError::unavailable)?;
         Ok(self.archive_record())
     }

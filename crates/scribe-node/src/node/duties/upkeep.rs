@@ -14,7 +14,8 @@ use scribe_protocol::wire::{self, Members};
 use tokio::time::Instant;
 
 use crate::backoff::Backoff;
-use crate::cluster::messages::{AdminAnswer, AdminRequest, StatusAnswer, admin, kind, parts};
+use crate::cluster::admin::{Admin, Author};
+use crate::cluster::messages::{AdminAnswer, StatusAnswer, admin, kind};
 use crate::cluster::peer::{Lane, Wait};
 use crate::consensus::{Leadership, NodeId, PeerAddress};
 use crate::ledger::system::key_body;
@@ -116,7 +117,7 @@ async fn follow(node: &Node, leader: NodeId) {
     loop {
         let own = own_address(node);
         if consensus.peer_address(node_id).is_some_and(|known| known != own) {
-            let request = new_address(node_id, own);
+            let request = Admin::SetAddress { node_id, address: own };
             ask(node, leader, request).await;
             // Checked again, because the leader may have been busy with another change.
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -133,12 +134,7 @@ async fn follow(node: &Node, leader: NodeId) {
                 std::future::pending::<()>().await;
             }
             Some(_) => {
-                let request = AdminRequest {
-                    action: admin::PROMOTE,
-                    node_id,
-                    by_itself: true,
-                    ..AdminRequest::default()
-                };
+                let request = Admin::Promote { node_id, author: Author::Node };
                 *inner.no_vote_yet.lock() = ask(node, leader, request).await;
             }
             None => {}
@@ -186,7 +182,9 @@ impl Duty<Node> for TellAddresses {
         let others = node.inner.members.other_members();
         let told = others.iter().flat_map(|to| {
             let moved = moved.iter().filter(move |(id, _)| *id != to);
-            moved.map(|(id, address)| ask(node, *to, new_address(*id, address.clone())))
+            moved.map(|(id, address)| {
+                ask(node, *to, Admin::SetAddress { node_id: *id, address: address.clone() })
+            })
         });
         join_all(told).await;
         Ok(Wake::after(POLL_INTERVAL))
@@ -222,28 +220,18 @@ async fn members_at(http_addr: &str) -> Option<Members> {
     wire::json::from_slice(&body).ok()
 }
 
-fn new_address(node_id: NodeId, address: PeerAddress) -> AdminRequest {
-    AdminRequest {
-        action: admin::SET_ADDRESS,
-        node_id,
-        raft_addr: address.raft_addr,
-        http_addr: address.http_addr,
-        ..AdminRequest::default()
-    }
-}
-
 /// Asks another node for a change. Returns why it was not made.
-async fn ask(node: &Node, other: NodeId, request: AdminRequest) -> Option<String> {
-    let wait = if request.action == admin::PROMOTE { PROMOTE_CALL } else { CALL };
+async fn ask(node: &Node, other: NodeId, request: Admin) -> Option<String> {
+    let wait = if matches!(request, Admin::Promote { .. }) { PROMOTE_CALL } else { CALL };
     let asked =
-        node.base().consensus.call(other, Lane::Forward, kind::ADMIN, parts(&request), wait);
+        node.base().consensus.call(other, Lane::Forward, kind::ADMIN, request.encode(), wait);
     let reason = match asked.await.map(AdminAnswer::decode) {
         Ok(Ok(answer)) if answer.outcome == admin::DONE => return None,
         Ok(Ok(answer)) => answer.text,
         Ok(Err(error)) => error.to_string(),
         Err(error) => error.to_string(),
     };
-    let change = admin::name(request.action);
+    let change = request.name();
     tracing::debug!(other, change, reason, "a change is not made yet");
     Some(reason)
 }

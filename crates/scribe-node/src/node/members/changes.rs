@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::{ADMIN_PAUSE, AdminError, Members};
 use crate::cluster::address::is_unspecified;
-use crate::cluster::messages::{AdminRequest, admin};
+use crate::cluster::admin::{Admin, Author};
 use crate::consensus::{ConsensusError, Leadership, NodeId, PeerAddress};
 use crate::node::base::REQUEST_TIMEOUT;
 
@@ -34,13 +34,12 @@ impl Members {
     /// # Errors
     /// The change breaks a rule, or no leader answered in time.
     pub async fn administer(&self, change: Change) -> Result<(), AdminError> {
-        let (action, node_id, by) = match change {
-            Change::Promote(id) => (admin::PROMOTE, id, 0),
-            Change::Remove(id) => (admin::REMOVE, id, 0),
-            Change::Replace { old, by } => (admin::REPLACE, old, by),
-            Change::Transfer(id) => (admin::TRANSFER, id, 0),
+        let request = match change {
+            Change::Promote(node_id) => Admin::Promote { node_id, author: Author::Operator },
+            Change::Remove(node_id) => Admin::Remove { node_id },
+            Change::Replace { old, by } => Admin::Replace { node_id: old, by },
+            Change::Transfer(node_id) => Admin::Transfer { node_id },
         };
-        let request = AdminRequest { action, node_id, by, ..AdminRequest::default() };
         self.ask_leader(request).await.map(drop)
     }
 

@@ -12,8 +12,9 @@ use bytes::Bytes;
 
 use super::changes::check_address;
 use super::{AdminError, Members};
+use crate::cluster::admin::Admin;
 use crate::cluster::files::{CERTIFICATE_VALIDITY, ClusterFiles, FilesError};
-use crate::cluster::messages::{AdminRequest, JoinAnswer, JoinRequest, admin};
+use crate::cluster::messages::{JoinAnswer, JoinRequest};
 use crate::cluster::peer::{JoinToken, Redeem, TokenBook};
 use crate::cluster::rejection::JoinRejection;
 use crate::consensus::{NodeId, PeerAddress};
@@ -115,14 +116,12 @@ impl Members {
                 return Err(token_refused("the token was not given out by this member"));
             }
         }
+        let address = PeerAddress {
+            raft_addr: request.raft_addr.clone(),
+            http_addr: request.http_addr.clone(),
+        };
         let admitted = self
-            .ask_leader(AdminRequest {
-                action: admin::ADMIT,
-                level: request.level_max,
-                raft_addr: request.raft_addr.clone(),
-                http_addr: request.http_addr.clone(),
-                ..AdminRequest::default()
-            })
+            .ask_leader(Admin::Admit { address, level_max: request.level_max })
             .await
             .map_err(|error| token_refused(&format!("{error}; the token is used up")))?;
         let (members, files) = (self.clone(), files.clone());

@@ -5,7 +5,8 @@
 use scribe_proof::index::TreeSize;
 
 use super::{AdminError, Members};
-use crate::cluster::messages::{AdminAnswer, AdminRequest, StatusAnswer, admin};
+use crate::cluster::admin::Admin;
+use crate::cluster::messages::{AdminAnswer, StatusAnswer};
 use crate::consensus::{ConsensusError, Leadership, NodeId, Proposal, ProposalResult};
 use crate::ledger::level::{Feature, FormatLevel};
 use crate::limits;
@@ -37,12 +38,8 @@ impl Members {
         if self.base.format_level() >= feature.level {
             return Ok(());
         }
-        let request = AdminRequest {
-            action: admin::RAISE_LEVEL,
-            level: feature.level.get(),
-            feature: feature.name.to_owned(),
-            ..AdminRequest::default()
-        };
+        let request =
+            Admin::RaiseLevel { level: feature.level.get(), feature: feature.name.to_owned() };
         self.ask_leader(request).await?;
         // The caller goes on at once, and this node may not have applied the frame yet.
         self.base.barrier().await.map(drop).map_err(AdminError::unavailable)
@@ -68,8 +65,7 @@ impl Members {
     }
 
     /// As leader, raises the ledger's level.
-    pub(crate) async fn raise_here(&self, request: &AdminRequest) -> AdminAnswer {
-        let feature = Feature::new(&request.feature, FormatLevel::new(request.level));
+    pub(crate) async fn raise_here(&self, feature: Feature<'_>) -> AdminAnswer {
         let _changing = self.state.changing_level.lock().await;
         // Before the members are asked: the leader of a later term may admit others.
         let Leadership::Leading { term } = *self.base.leadership.borrow() else {
@@ -87,7 +83,7 @@ impl Members {
         match pending.result().await {
             ProposalResult::Applied(_) => {
                 tracing::info!(
-                    level = request.level,
+                    level = feature.level.get(),
                     feature = feature.name,
                     "format level raised"
                 );

@@ -15,8 +15,9 @@ use prost::Message as _;
 use tokio::time::Instant;
 
 use super::base::Base;
+use crate::cluster::admin::Admin;
 use crate::cluster::files::{ClusterFiles, FilesError};
-use crate::cluster::messages::{AdminAnswer, AdminRequest, StatusAnswer, admin, kind, parts};
+use crate::cluster::messages::{AdminAnswer, StatusAnswer, admin, kind};
 use crate::cluster::peer::{CallError, Lane, TlsIdentity, TokenError, Wait};
 use crate::consensus::raft::acknowledged::lost_entry;
 use crate::consensus::{ConsensusError, Leadership, Member, NodeId, Restriction};
@@ -87,7 +88,7 @@ pub struct MemberStatus {
 pub(crate) trait OwnMember: Send + Sync {
     fn is_ready(self: Arc<Self>) -> bool;
     fn status(self: Arc<Self>) -> BoxFuture<'static, StatusAnswer>;
-    fn administer(self: Arc<Self>, request: AdminRequest) -> BoxFuture<'static, AdminAnswer>;
+    fn administer(self: Arc<Self>, request: Admin) -> BoxFuture<'static, AdminAnswer>;
 }
 
 #[derive(Debug, Clone)]
@@ -204,10 +205,7 @@ impl Members {
     }
 
     /// Has the leader carry out a request. Repeats it while there is no leader.
-    pub(crate) async fn ask_leader(
-        &self,
-        request: AdminRequest,
-    ) -> Result<AdminAnswer, AdminError> {
+    pub(crate) async fn ask_leader(&self, request: Admin) -> Result<AdminAnswer, AdminError> {
         let consensus = &self.base.consensus;
         let deadline = Instant::now() + ADMIN_TIMEOUT;
         let mut asking = Asking::default();
@@ -240,7 +238,7 @@ impl Members {
                 Leadership::Waiting { leader: Some(leader) } => {
                     let wait = Wait::Deadline(deadline - Instant::now());
                     let asked = consensus
-                        .call(leader, Lane::Forward, kind::ADMIN, parts(&request), wait)
+                        .call(leader, Lane::Forward, kind::ADMIN, request.encode(), wait)
                         .await;
                     match asked.map(AdminAnswer::decode) {
                         Ok(Ok(answer)) => answer,

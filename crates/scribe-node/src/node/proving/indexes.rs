@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use scribe_proof::field_index::{Declaration, INDEXES_MAX, Rule};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::INDEX_SUBTYPE;
 use tokio::sync::oneshot;
 
 use super::Proofs;
-use crate::cluster::messages::{AdminAnswer, AdminRequest, admin};
+use crate::cluster::admin::Admin;
+use crate::cluster::messages::AdminAnswer;
 use crate::consensus::NodeId;
 use crate::node::base::outcome;
 use crate::node::{AdminError, Feature, ReadError, Writer};
@@ -143,19 +145,15 @@ impl Proofs {
             });
         }
         let declaration = declaration.to_body().into();
-        let declared = self.members.ask_leader(AdminRequest {
-            action: admin::DECLARE_INDEX,
-            declaration,
-            ..AdminRequest::default()
-        });
+        let declared = self.members.ask_leader(Admin::DeclareIndex { declaration });
         // An auditor sees the change only below a checkpoint.
         self.base.publish_soon(TreeSize::new(declared.await?.index));
         Ok(())
     }
 
     /// As leader, writes a declaration for the operator of node `sender`. The answer has the tree size after it.
-    pub(crate) async fn declare_here(&self, sender: NodeId, request: &AdminRequest) -> AdminAnswer {
-        let declaration = match Declaration::parse(&request.declaration) {
+    pub(crate) async fn declare_here(&self, sender: NodeId, body: Bytes) -> AdminAnswer {
+        let declaration = match Declaration::parse(&body) {
             Ok(declaration) if self.base.format_level() >= Feature::FIELD_INDEXES.level => {
                 declaration
             }
@@ -180,11 +178,7 @@ impl Proofs {
             }
         }
         let (answer, answered) = oneshot::channel();
-        let mut unit = self.base.preparer.system(
-            INDEX_SUBTYPE,
-            request.declaration.clone(),
-            Reply::One(answer),
-        );
+        let mut unit = self.base.preparer.system(INDEX_SUBTYPE, body, Reply::One(answer));
         unit.writer = Writer::Operator(sender);
         self.base.sequencer.submit(unit);
         match outcome(answered).await {

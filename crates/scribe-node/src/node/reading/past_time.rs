@@ -6,7 +6,8 @@ use scribe_proof::index::TreeSize;
 use tokio::time::{sleep, timeout};
 
 use super::Reading;
-use crate::cluster::messages::{AdminAnswer, AdminRequest, admin};
+use crate::cluster::admin::Admin;
+use crate::cluster::messages::AdminAnswer;
 use crate::node::ReadError;
 use crate::node::base::REQUEST_TIMEOUT;
 use crate::sequencer::time_marks::AHEAD_MAX_MS;
@@ -80,7 +81,7 @@ impl Reading {
         let mut leadership = self.base.leadership.clone();
         loop {
             leadership.borrow_and_update();
-            let request = AdminRequest { action: admin::MARK_TIME, time_ms, ..Default::default() };
+            let request = Admin::MarkTime { time_ms };
             tokio::select! {
                 marked = self.members.ask_leader(request) => if marked.is_ok() { return },
                 Ok(()) = leadership.changed() => {}
