@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use scribe_client::wire::MEDIA_JSON;
 use scribe_convert::input::SHORT_ENCODING_HINT;
 use scribe_proof::readable;
+use scribe_protocol::wire::MEDIA_JSON;
 
 /// Characters of an event that a dry run shows.
 const EXCERPT_LENGTH: usize = 72;
@@ -42,7 +42,7 @@ impl fmt::Display for InputWarning {
 }
 
 /// Counts the events that a query will find no field in.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Hash)]
 pub struct ContentCounts {
     pub events: u64,
     pub not_json: u64,
@@ -59,19 +59,31 @@ impl ContentCounts {
         self.seems_json |= seems_json(event);
     }
 
-    pub fn warnings(&self) -> Vec<InputWarning> {
-        let ContentCounts { events, not_json, not_utf8, seems_json } = *self;
-        let mut warnings = Vec::new();
-        if not_json > 0 && (not_json < events || seems_json) {
-            warnings.push(InputWarning::new(format!(
+    pub fn merge(&mut self, other: &ContentCounts) {
+        self.events += other.events;
+        self.not_json += other.not_json;
+        self.not_utf8 += other.not_utf8;
+        self.seems_json |= other.seems_json;
+    }
+
+    pub fn json_warning(&self) -> Option<InputWarning> {
+        let ContentCounts { events, not_json, seems_json, .. } = *self;
+        (not_json > 0 && (not_json < events || seems_json)).then(|| {
+            InputWarning::new(format!(
                 "{not_json} of {events} events are not JSON; they are stored as they are, and have no fields"
-            )));
-        }
-        if not_utf8 > 0 {
-            let rule = format!("{not_utf8} events are not UTF-8; their bytes are stored");
-            warnings.push(InputWarning::new(rule).hint(SHORT_ENCODING_HINT));
-        }
-        warnings
+            ))
+        })
+    }
+
+    pub fn encoding_warning(&self) -> Option<InputWarning> {
+        (self.not_utf8 > 0).then(|| {
+            let rule = format!("{} events are not UTF-8; their bytes are stored", self.not_utf8);
+            InputWarning::new(rule).hint(SHORT_ENCODING_HINT)
+        })
+    }
+
+    pub fn warnings(&self) -> Vec<InputWarning> {
+        self.json_warning().into_iter().chain(self.encoding_warning()).collect()
     }
 }
 

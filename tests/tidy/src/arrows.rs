@@ -63,7 +63,7 @@ const SOURCE_LAYERS: &[&[&str]] = &[
     &["remote", "rehearsal"],
     &["ledger"],
     &["position", "equality"],
-    &["status", "error", "private_hash"],
+    &["status", "notice", "error", "private_hash"],
 ];
 
 /// The only circles, both small and natural: an error with the errors of its modules, and notes with signatures.

@@ -16,11 +16,11 @@ use super::files::reading::{Events, Progress};
 use super::files::snapshot::Snapshot;
 use super::files::survey::SurveyedFile;
 use super::ledger::{History, Order};
+use super::notice::Notice;
 use super::position::{Batch, Number, Span};
 use super::row_keys::{KeyHash, KeylessRows, KnownKeys, key_of, numbered};
 use super::settings::Depth;
 use super::source::{Identity, Source};
-use super::status::count_of;
 
 /// The earlier rows whose keys are found so far.
 #[derive(Default)]
@@ -111,17 +111,7 @@ impl Source<'_> {
         self.keys.expect_capacity_for(0)?;
         Committer::commit_keys(self, rows)?;
         let KeylessRows { unknown, repeated } = self.keys.keyless_rows.unwrap_or_default();
-        let known = count_of(rows.len() as u64 - repeated, "key");
-        self.status.say(format_args!(
-            "note: --row-key is new to this source; found {known} of earlier rows"
-        ));
-        if unknown > 0 {
-            self.status.say(format_args!(
-                "warning: cannot determine the key of {}, erased or left out, whose file is gone; an export that still contains such a row sends it again, even if it was erased\n\
-                 hint: repeat each `scribe forget` for this stream",
-                count_of(unknown, "earlier row")
-            ));
-        }
+        self.status.report(Notice::RowKeyAdded { found: rows.len() as u64 - repeated, unknown });
         Ok(())
     }
 

@@ -18,12 +18,12 @@ use super::logs::catalog::KnownPosition;
 use super::logs::compare::Comparison;
 use super::logs::walk::Overlap;
 use super::matching::Fate;
+use super::notice::count_of;
 use super::position::{Batch, Gap, Number, Position, State};
 use super::private_hash::private_hash;
 use super::row_keys::KeylessRows;
 use super::settings::Depth;
 use super::source::{Identity, Source};
-use super::status::count_of;
 
 /// A follower has sent each line that is older than this.
 const FOLLOWER_LAG: Duration = Duration::from_secs(3);

@@ -27,7 +27,7 @@
 //! remote.rs              asks a node; rehearsal.rs keeps the writes of a dry run in memory
 //! ledger.rs              what a source needs of a ledger
 //! position.rs            the stored records; equality.rs says when two rows are equal
-//! status.rs, error.rs    what a source reports
+//! status.rs, error.rs    what a source counts, and why it stops; notice.rs has what it reports
 //! ```
 //!
 //! All of it blocks, and runs on a thread of its own.
@@ -47,6 +47,7 @@ mod key_map;
 pub mod ledger;
 mod logs;
 mod matching;
+pub mod notice;
 mod other_sources;
 pub mod position;
 pub mod preview;
@@ -63,5 +64,5 @@ pub mod status;
 #[cfg(test)]
 mod tests;
 
-pub use self::files::listing::Lister;
+pub use self::files::listing::{Lister, shown};
 pub use self::settings::resolve::Flags;

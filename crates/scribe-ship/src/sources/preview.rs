@@ -1,18 +1,23 @@
 //! `--dry-run`: what a run would send, file by file. The sender runs on a ledger that keeps its writes in memory.
 
-use std::path::Path;
+use std::collections::HashMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
+use scribe_events::review::ContentCounts;
 use serde::Serialize;
 
 use super::error::{Error, ProblemKind};
 use super::files::listing::{ListedFile, shown};
+use super::notice::{Notice, count_of};
 use super::position::Gap;
 use super::rehearsal::Rehearsal;
-use super::sender::Sender;
+use super::sender::{Rejection, Sender};
 use super::settings::splitting::is_document;
 use super::skipped_files::Reason;
 use super::source::Source;
-use super::status::count_of;
+use super::status::Status;
 
 #[derive(Debug, Default, Serialize)]
 pub struct FilePreview {
@@ -68,78 +73,130 @@ pub struct Preview {
     pub held_files: u64,
 }
 
-impl Source<'_> {
-    /// # Errors
-    /// The ledger refuses.
-    pub fn preview(self, from_end: bool) -> Result<Preview, Error> {
-        let rehearsal = Rehearsal::new(self.ledger);
-        let mut sender = Sender::start(self.rehearsing_on(&rehearsal), from_end, None)?;
-        // The run completes the positions by which it finds these files.
-        let mut pending = sender.source.list();
-        sender.source.add_pending(&mut pending);
-        sender.catch_up()?;
-        // The positions now have the order in which the files were sent.
-        let mut listing = sender.source.list();
-        for file in pending.files {
-            if !listing.has(file.id()) {
-                listing.add_first(file);
-            }
-        }
-        let sorted = sender.source.sort(&listing);
-        let mut preview = Preview::default();
-        let mut problems = listing.problems.clone();
-        for file in sorted.with_position.into_iter().map(|(_, file)| file).chain(sorted.others) {
-            match sender.skipped_files.get(file) {
-                Some(Reason::Problem(problem)) => {
-                    problems.push((file.path.clone(), problem.clone()))
-                }
-                _ => preview.files.extend(sender.preview_file(file)),
-            }
-        }
-        for (path, problem) in &problems {
-            preview.held_files += u64::from(problem.kind != ProblemKind::Incomplete);
-            preview.files.push(FilePreview {
-                problem: Some(problem.to_string()),
-                ..sender.source.blank_preview(path)
-            });
-        }
-        let (header, key) = (sender.source.header(), sender.source.header().gaps_key());
-        for version in rehearsal.records.borrow().get(&key).into_iter().flatten() {
-            preview.gaps.push(header.decode(&key, version.value.as_deref())?);
-        }
-        Ok(preview)
-    }
-
-    fn blank_preview(&self, path: &Path) -> FilePreview {
-        let noun = match self.format() {
-            format if format.csv.is_some() => "row",
-            format if is_document(format) => "event",
-            _ => "line",
-        };
-        FilePreview { file: shown(path), noun, ..FilePreview::default() }
-    }
+/// What the sender has reported about one file, in all its passes.
+#[derive(Default)]
+struct FileReport {
+    /// The events of a file that had no position.
+    events: u64,
+    new_events: ContentCounts,
+    first: Option<String>,
+    warnings: Vec<String>,
 }
 
-impl Sender<'_> {
-    /// `None` for a file that has appeared since the dry run listed the files.
-    fn preview_file(&mut self, file: &ListedFile) -> Option<FilePreview> {
-        let Source { catalog, is_from_end, .. } = &self.source;
-        let read = catalog.of_file(file).map(|number| catalog.get(number).position.cursor.events);
-        let report =
-            self.reports.remove(&file.path).or_else(|| read.map(|_| Default::default()))?;
-        let verdict = self.skipped_files.get(file);
-        let contents = report.contents.warnings().into_iter().map(|warning| warning.to_string());
-        Some(FilePreview {
-            events: read.unwrap_or(report.events),
-            new_events: Some(report.contents.events),
-            first: report.first,
-            unfinished_lines: u64::from(matches!(
-                verdict,
-                Some(Reason::NothingNew { has_unfinished_line: true })
-            )),
-            warnings: report.warnings.into_iter().chain(contents).collect(),
-            is_skipped: *is_from_end,
-            ..self.source.blank_preview(&file.path)
-        })
+type FileReports = HashMap<PathBuf, FileReport>;
+
+/// Keeps what the preview shows by itself, and returns any other notice.
+fn collect(reports: &mut FileReports, notice: Notice) -> Option<Notice> {
+    match notice {
+        Notice::Examined { file, events } => reports.entry(file).or_default().events = events,
+        Notice::Read { file, contents, first } => {
+            let report = reports.entry(file).or_default();
+            report.new_events.merge(&contents);
+            report.first = report.first.take().or(first);
+        }
+        Notice::Input { file, warning } => {
+            reports.entry(file).or_default().warnings.push(warning.to_string())
+        }
+        Notice::Differs { file, difference, .. } => {
+            reports.entry(file).or_default().warnings.push(format!("it {difference}"))
+        }
+        Notice::Problem { .. }
+        | Notice::NotJson(_)
+        | Notice::NotUtf8(_)
+        | Notice::Gap { .. }
+        | Notice::FileMissing => {}
+        other => return Some(other),
     }
+    None
+}
+
+/// A preview shows all files, also after one at which the run would stop.
+fn continue_after(rejection: Rejection<'_>, status: &Status) -> Result<(), Error> {
+    if let Rejection::FirstFile(..) = rejection {
+        status.report(Notice::FirstFileRejected);
+    }
+    Ok(())
+}
+
+/// # Errors
+/// The ledger refuses.
+pub fn preview(source: Source<'_>, from_end: bool) -> Result<Preview, Error> {
+    let (rehearsal, reports) =
+        (Rehearsal::new(source.ledger), Arc::new(Mutex::new(FileReports::new())));
+    let status = source.status.filtered({
+        let reports = Arc::clone(&reports);
+        move |notice| collect(&mut reports.lock(), notice)
+    });
+    let mut sender = Sender::start(source.redirected(&rehearsal, status), from_end, None)?;
+    sender.on_rejection = continue_after;
+    let is_skipped = sender.source.is_from_end;
+    // The run completes the positions by which it finds these files.
+    let mut pending = sender.source.list();
+    sender.source.add_pending(&mut pending);
+    sender.catch_up()?;
+    let Sender { mut source, skipped_files, .. } = sender;
+    // The positions now have the order in which the files were sent.
+    let mut listing = source.list();
+    for file in pending.files {
+        if !listing.has(file.id()) {
+            listing.add_first(file);
+        }
+    }
+    let sorted = source.sort(&listing);
+    let mut preview = Preview::default();
+    let mut problems = listing.problems.clone();
+    for file in sorted.with_position.into_iter().map(|(_, file)| file).chain(sorted.others) {
+        let reason = skipped_files.get(file);
+        if let Some(Reason::Problem(problem)) = reason {
+            problems.push((file.path.clone(), problem.clone()));
+        } else if let Some(found) = file_preview(&source, file, reports.lock().remove(&file.path)) {
+            let is_unfinished =
+                matches!(reason, Some(Reason::NothingNew { has_unfinished_line: true }));
+            preview.files.push(FilePreview {
+                unfinished_lines: is_unfinished.into(),
+                is_skipped,
+                ..found
+            });
+        }
+    }
+    for (path, problem) in &problems {
+        preview.held_files += u64::from(problem.kind != ProblemKind::Incomplete);
+        preview.files.push(FilePreview {
+            problem: Some(problem.to_string()),
+            ..blank_preview(&source, path)
+        });
+    }
+    let key = source.header().gaps_key();
+    for version in rehearsal.records.borrow().get(&key).into_iter().flatten() {
+        preview.gaps.push(source.header().decode(&key, version.value.as_deref())?);
+    }
+    Ok(preview)
+}
+
+fn blank_preview(source: &Source<'_>, path: &Path) -> FilePreview {
+    let noun = match source.format() {
+        format if format.csv.is_some() => "row",
+        format if is_document(format) => "event",
+        _ => "line",
+    };
+    FilePreview { file: shown(path), noun, ..FilePreview::default() }
+}
+
+/// `None` for a file that has appeared since the dry run listed the files.
+fn file_preview(
+    source: &Source<'_>,
+    file: &ListedFile,
+    report: Option<FileReport>,
+) -> Option<FilePreview> {
+    let catalog = &source.catalog;
+    let read = catalog.of_file(file).map(|number| catalog.get(number).position.cursor.events);
+    let report = report.or_else(|| read.map(|_| FileReport::default()))?;
+    let contents = report.new_events.warnings().into_iter().map(|warning| warning.to_string());
+    Some(FilePreview {
+        events: read.unwrap_or(report.events),
+        new_events: Some(report.new_events.events),
+        first: report.first,
+        warnings: report.warnings.into_iter().chain(contents).collect(),
+        ..blank_preview(source, &file.path)
+    })
 }

@@ -10,10 +10,11 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use scribe_events::compressed_files::without_ending;
+use scribe_events::review::ContentCounts;
 
 use super::commit::ahead::FileEnd;
 use super::commit::batches::{Committer, Update};
-use super::commit::transfer::{Report, Transfer};
+use super::commit::transfer::{NewEvents, Transfer};
 use super::decision::{Action, Decision};
 use super::error::{Error, FileProblem, ProblemKind};
 use super::files::listing::{FileId, FileListing, ListedFile, shown};
@@ -23,12 +24,14 @@ use super::files::survey::SurveyedFile;
 use super::logs::compare::SHARED_EVENTS_MAX;
 use super::logs::walk::Overlap;
 use super::matching::RowMatches;
+use super::notice::{Difference, Notice, count_of};
 use super::position::{Gap, GapKind, Number, Position, Stamp, State};
+use super::private_hash::private_hash;
 use super::settings::Depth;
 use super::settings::splitting::is_document;
 use super::skipped_files::{Reason, SkippedFiles};
 use super::source::{Identity, Source};
-use super::status::count_of;
+use super::status::Status;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A pass that finds nothing is followed by a longer pause if it was costly, as over a directory of many files.
@@ -38,6 +41,33 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(15);
 /// A file that changes under so many passes in a row is left for later, so that it does not starve the others.
 const RESTARTS_MAX: u32 = 10;
 const RESTART_PAUSE: Duration = Duration::from_millis(10);
+
+/// Why a source that has sent nothing yet must not begin.
+pub(super) enum Rejection<'r> {
+    /// The first position would fix a splitting that this file does not fit.
+    FirstFile(&'r ListedFile, &'r FileProblem),
+    /// `--from-end` cannot read so many files to their end.
+    OldFiles(u64),
+}
+
+/// Ends the pass with an error, or lets it continue without the rejected files.
+type RejectionHandler = fn(Rejection<'_>, &Status) -> Result<(), Error>;
+
+fn refuse(rejection: Rejection<'_>, _: &Status) -> Result<(), Error> {
+    Err(match rejection {
+        Rejection::FirstFile(file, FileProblem { rule, hint, .. }) => Error::refused(
+            format!("cannot send `{}`: {rule}; nothing was written", shown(&file.path)),
+            hint.as_deref().unwrap_or("mend that file, or leave it out"),
+        ),
+        Rejection::OldFiles(files) => Error::refused(
+            format!(
+                "--from-end must read each file to its end, found {} that it cannot",
+                count_of(files, "file")
+            ),
+            "mend that, or leave these files out, and run the command again",
+        ),
+    })
+}
 
 pub struct Sender<'a> {
     pub(super) source: Source<'a>,
@@ -54,9 +84,9 @@ pub struct Sender<'a> {
     listed_with_held: HashSet<FileId>,
     /// The files of a new source whose keys were last compared with those of other sources.
     compared_with_others: Vec<(FileId, Stamp)>,
-    report: Report,
-    /// In a dry run, the report of each file.
-    pub(super) reports: HashMap<PathBuf, Report>,
+    /// The new events since the last whole pass.
+    contents: ContentCounts,
+    pub(super) on_rejection: RejectionHandler,
     /// Bytes of the files that this pass has not begun.
     later_bytes: u64,
 }
@@ -86,8 +116,8 @@ impl<'a> Sender<'a> {
             held: Vec::new(),
             listed_with_held: HashSet::new(),
             compared_with_others: Vec::new(),
-            report: Report::default(),
-            reports: HashMap::new(),
+            contents: ContentCounts::default(),
+            on_rejection: refuse,
             later_bytes: 0,
         })
     }
@@ -286,23 +316,14 @@ impl<'a> Sender<'a> {
             }
         }
         problems.sort_by(|one, other| one.0.cmp(&other.0));
-        for (path, problem) in problems.iter().filter(|_| !self.source.is_dry_run) {
-            let level = if problem.kind == ProblemKind::Incomplete { "note" } else { "warning" };
-            let message = format!("{level}: {} {problem}", shown(path));
-            self.source.status.say_once(&message, &message);
+        for (file, problem) in problems.iter().cloned() {
+            self.source.status.report(Notice::Problem { file, problem });
         }
         let held =
             problems.iter().filter(|(_, problem)| problem.kind != ProblemKind::Incomplete).count();
-        if self.source.is_from_end && !self.source.is_dry_run {
+        if self.source.is_from_end {
             if held > 0 {
-                let rule = format!(
-                    "--from-end must read each file to its end, found {} that it cannot",
-                    count_of(held as u64, "file")
-                );
-                return Err(Error::refused(
-                    rule,
-                    "mend that, or leave these files out, and run the command again",
-                ));
+                (self.on_rejection)(Rejection::OldFiles(held as u64), &self.source.status)?;
             }
             Committer::commit_start(&mut self.source)?;
             self.source.is_from_end = false;
@@ -316,18 +337,15 @@ impl<'a> Sender<'a> {
             let was_idle = self.source.is_following && self.source.catalog.get(number).is_idle;
             self.set_state(number, State::Missing, Some(gap))?;
             self.source.status.counts().idle_gaps += u64::from(was_idle);
-            let hint = "hint: if it was rotated, a pattern such as 'audit.log*' also finds the rotated files; a file that turns up later is still read";
-            if !self.source.is_dry_run {
-                self.source.status.say_once(hint, hint);
-            }
+            self.source.status.report(Notice::FileMissing);
         }
         self.record_unsent_files(listing)?;
-        for warning in std::mem::take(&mut self.report).contents.warnings() {
-            // The numbers differ each time, and the words do not.
-            let subject: String =
-                warning.rule.chars().filter(|letter| !letter.is_ascii_digit()).collect();
-            self.source.status.say_once(subject, format_args!("warning: {warning}"));
-        }
+        let contents = std::mem::take(&mut self.contents);
+        let warnings = [
+            contents.json_warning().map(Notice::NotJson),
+            contents.encoding_warning().map(Notice::NotUtf8),
+        ];
+        warnings.into_iter().flatten().for_each(|notice| self.source.status.report(notice));
         let mut counts = self.source.status.counts();
         counts.files = listing.files.len() as u64;
         let is_known = |file: &&ListedFile| {
@@ -440,18 +458,11 @@ impl<'a> Sender<'a> {
             let is_lasting = |it: &&FileProblem| {
                 matches!(it.kind, ProblemKind::OtherSplitting | ProblemKind::Unfit)
             };
-            match problem.filter(is_lasting) {
-                None => {}
-                Some(_) if self.source.is_dry_run => {
-                    let note = "note: the source is new, so it sends no file while one of them is rejected";
-                    self.source.status.say_once(note, note);
-                }
-                Some(FileProblem { rule, hint, .. }) => {
-                    let name = shown(&snapshot.file.path);
-                    let rule = format!("cannot send `{name}`: {rule}; nothing was written");
-                    let hint = hint.as_deref().unwrap_or("mend that file, or leave it out");
-                    return Err(Error::refused(rule, hint));
-                }
+            if let Some(problem) = problem.filter(is_lasting) {
+                (self.on_rejection)(
+                    Rejection::FirstFile(&snapshot.file, problem),
+                    &self.source.status,
+                )?;
             }
             surveyed.extend(file.ok().map(|file| (snapshot.file.path.clone(), file)));
         }
@@ -468,14 +479,7 @@ impl<'a> Sender<'a> {
             return Ok(None);
         }
         let events = self.committer.taken_events;
-        // A dry run reports each file separately, also if a pass begins again.
-        if self.source.is_dry_run {
-            self.report = self.reports.remove(&file.path).unwrap_or_default();
-        }
         let outcome = work(self);
-        if self.source.is_dry_run {
-            self.reports.insert(file.path.clone(), std::mem::take(&mut self.report));
-        }
         if self.committer.taken_events > events {
             self.sent.insert(file.id());
             self.restarts.remove(&file.path);
@@ -534,7 +538,8 @@ impl<'a> Sender<'a> {
 
     /// Sends a file that no position was read from.
     fn take_file(&mut self, file: &SurveyedFile, listing: &FileListing) -> Result<(), Error> {
-        self.report.events = file.length().events;
+        let (path, events) = (file.snapshot.file.path.clone(), file.length().events);
+        self.source.status.report(Notice::Examined { file: path, events });
         let examine = |source: &mut Source<'_>| {
             let identity = source.identify(file, listing)?;
             source.decide(file, &identity, listing).map(|decision| (identity, decision))
@@ -554,7 +559,7 @@ impl<'a> Sender<'a> {
         self.carry_out(file, &identity, decision, listing)
     }
 
-    /// Does what [`Source::decide`] says, and tells the user.
+    /// Does what [`Source::decide`] says, and reports it.
     fn carry_out(
         &mut self,
         file: &SurveyedFile,
@@ -562,8 +567,11 @@ impl<'a> Sender<'a> {
         Decision { action, relation, matches }: Decision,
         listing: &FileListing,
     ) -> Result<(), Error> {
-        let (listed, name) = (&file.snapshot.file, shown(&file.snapshot.file.path));
-        let words = relation.as_ref().map(|it| it.in_words(&self.source.name_of(it.earlier[0])));
+        let listed = &file.snapshot.file;
+        let related = relation.as_ref().map(|it| Notice::Related {
+            file: listed.path.clone(),
+            resemblance: it.summary(&self.source.name_of(it.earlier[0])),
+        });
         let has_unfinished_line = file.whole.as_ref().is_some_and(|it| it.has_unfinished_line);
         match action {
             Action::Send => {}
@@ -577,9 +585,8 @@ impl<'a> Sender<'a> {
             }
             Action::Copy(of) => {
                 let copy =
-                    || format!("is a copy: its events were sent from {}", self.source.name_of(of));
-                let note = format!("note: {name} {}", words.unwrap_or_else(copy));
-                self.source.status.say_once(&note, &note);
+                    || Notice::Copy { file: listed.path.clone(), earlier: self.source.name_of(of) };
+                self.source.status.report(related.unwrap_or_else(copy));
                 // Its unfinished line may turn out to be new.
                 let wait = has_unfinished_line.then(|| file.snapshot.time_until_quiet());
                 let is_beside_original = self.source.catalog.has_its_file(of, listing);
@@ -587,23 +594,18 @@ impl<'a> Sender<'a> {
                 return Ok(());
             }
         }
-        match (relation.as_ref().zip(words), identity) {
-            (Some((_, words)), _) => {
-                let note = format!("note: {name} {words}");
-                self.source.status.say_once(&note, &note);
-            }
+        match (related, identity) {
+            (Some(related), _) => self.source.status.report(related),
             (None, Identity::New(Some((earlier, found)))) if found.equal > SHARED_EVENTS_MAX => {
-                let words = format!(
-                    "has {} events in common with {}, but differs; it is a new file, and is sent from its first line",
-                    found.equal,
-                    self.source.name_of(*earlier)
-                );
-                self.warn(listed, None, &words);
+                let difference =
+                    Difference { earlier: self.source.name_of(*earlier), common: found.equal };
+                let (file, file_id) = (listed.path.clone(), private_hash(listed.id()));
+                self.source.status.report(Notice::Differs { file, file_id, difference });
             }
             (None, _) => {}
         }
         if let Identity::Known(number, found) = identity {
-            self.source.say_if_uncompared(*number, listed, found);
+            self.source.report_if_uncompared(*number, listed, found);
         }
         // A kind is permanent, so a source that began without one records it only once a file has fitted it.
         let fits_kind = file.length().events > 0 && file.objection().is_none();
@@ -627,20 +629,6 @@ impl<'a> Sender<'a> {
         self.send(number, position, file, (sent, shared, matches), listing)
     }
 
-    /// Says what a file does or has, once for each `subject` if there is one. A dry run lists it with the file instead.
-    fn warn(&mut self, file: &ListedFile, subject: Option<&str>, words: &str) {
-        let (name, status) = (shown(&file.path), &self.source.status);
-        match subject {
-            Some(_) if self.source.is_dry_run => self.report.warnings.push(words.to_owned()),
-            None if self.source.is_dry_run => self.report.warnings.push(format!("it {words}")),
-            Some(subject) => status.say_once(subject, format_args!("warning: {name}: {words}")),
-            None => {
-                let warning = format!("warning: {name} {words}");
-                status.say_once(format_args!("{:?} {warning}", file.id()), &warning);
-            }
-        }
-    }
-
     /// Sends the events after `sent`, but for those that the ledger has from another file.
     fn send(
         &mut self,
@@ -652,10 +640,10 @@ impl<'a> Sender<'a> {
     ) -> Result<(), Error> {
         let listed = &file.snapshot.file;
         let has_new_events = file.length().bytes > sent.cursor().bytes && !self.source.is_from_end;
-        let is_dry_run = self.source.is_dry_run;
-        let warnings = file.whole.iter().flat_map(|whole| &whole.warnings);
-        for warning in warnings.filter(|it| has_new_events && (is_dry_run || !it.is_for_dry_run)) {
-            self.warn(listed, Some(&warning.rule), &warning.to_string());
+        if has_new_events && let Some(whole) = &file.whole {
+            for warning in whole.warnings.iter().cloned() {
+                self.source.status.report(Notice::Input { file: listed.path.clone(), warning });
+            }
         }
         let Sender { source, committer, later_bytes, .. } = self;
         let (is_from_end, has_row_key) = (source.is_from_end, source.has_row_key());
@@ -681,7 +669,13 @@ impl<'a> Sender<'a> {
         if is_from_end {
             return transfer.skip();
         }
-        let (has_unfinished_line, wait) = match transfer.send(&mut self.report)? {
+        let mut new_events = NewEvents::default();
+        let end = transfer.send(&mut new_events);
+        // The events that were read before an error may be in the ledger.
+        let NewEvents { contents, first } = new_events;
+        self.contents.merge(&contents);
+        self.source.status.report(Notice::Read { file: listed.path.clone(), contents, first });
+        let (has_unfinished_line, wait) = match end? {
             FileEnd::Nothing => return Ok(()),
             FileEnd::UnfinishedLine => (true, file.snapshot.time_until_quiet()),
             FileEnd::Zeros { after_text } => (after_text, Duration::ZERO),

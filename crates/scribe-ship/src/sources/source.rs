@@ -25,12 +25,13 @@ use super::ledger::Ledger;
 use super::logs::catalog::{Catalog, FirstEvent, KnownPosition};
 use super::logs::compare::{Comparer, Comparison, SHARED_EVENTS_MAX};
 use super::logs::samples::{SampleCache, Walker};
+use super::notice::Notice;
 use super::position::{Batch, Gap, GapKind, Header, Number, Position, State};
 use super::row_keys::{KnownKeys, key_of, numbered};
 use super::settings::recorded::Recorded;
 use super::settings::resolve::{Flags, resolve};
 use super::settings::{Depth, Settings};
-use super::status::{Status, count_of};
+use super::status::Status;
 use crate::kinds::Kind;
 
 pub struct Source<'a> {
@@ -42,7 +43,6 @@ pub struct Source<'a> {
     pub(super) is_following: bool,
     /// Whether `--from-end` still has to give the old files their positions.
     pub(super) is_from_end: bool,
-    pub(super) is_dry_run: bool,
     samples: SampleCache,
     pub(super) lister: Lister,
 }
@@ -115,7 +115,6 @@ impl<'a> Source<'a> {
             status,
             is_following: false,
             is_from_end: false,
-            is_dry_run: false,
             samples: SampleCache::default(),
             lister,
         }
@@ -129,9 +128,9 @@ impl<'a> Source<'a> {
         self.settings.format()
     }
 
-    /// The same source for a dry run on this ledger.
-    pub(super) fn rehearsing_on(self, ledger: &'a dyn Ledger) -> Source<'a> {
-        Source { ledger, is_dry_run: true, ..self }
+    /// The same source on another ledger, before it is loaded.
+    pub(super) fn redirected(self, ledger: &'a dyn Ledger, status: Status) -> Source<'a> {
+        Source { ledger, status, ..self }
     }
 
     pub(super) fn load(&mut self) -> Result<(), Error> {
@@ -194,14 +193,7 @@ impl<'a> Source<'a> {
                 Ok(file) if file.id() != FileId::of(position) => {}
                 Ok(file) if file.stamp.size == position.stamp.size => listing.add_first(file),
                 Ok(_) if self.has_waiting_row(number) => {}
-                Ok(file) => {
-                    let name = shown(&file.path);
-                    let warning = format!(
-                        "warning: the last line of {name} is still not sent, and that file has changed since it was read\n\
-                         hint: to send the rest of it, name it in this command"
-                    );
-                    self.status.say_once(&warning, &warning);
-                }
+                Ok(file) => self.status.report(Notice::PendingFileChanged { file: file.path }),
                 // The pass records a gap for a file that is gone.
                 Err(_) => {}
             }
@@ -226,14 +218,13 @@ impl<'a> Source<'a> {
                     .any(|(_, position)| Path::new(&position.file).starts_with(&path))
         };
         for argument in &listing.unmatched {
-            let rule = format!("no file matches `{}`", argument.display());
             if !self.is_following && !is_known(argument) {
                 return Err(Error::refused(
-                    rule,
+                    format!("no file matches `{}`", argument.display()),
                     "check the name; with --follow, the command waits for files",
                 ));
             }
-            self.status.say_once(&rule, format_args!("warning: {rule}"));
+            self.status.report(Notice::NoMatch { argument: argument.clone() });
         }
         Ok(())
     }
@@ -371,7 +362,7 @@ impl<'a> Source<'a> {
         let comparison = self.compare(number, file)?;
         let is_same = comparison.agrees() && !comparison.is_shorter;
         if is_same && !has_grown {
-            self.say_if_uncompared(number, &file.snapshot.file, &comparison);
+            self.report_if_uncompared(number, &file.snapshot.file, &comparison);
         }
         Ok(is_same.then_some(comparison.end))
     }
@@ -408,14 +399,19 @@ impl<'a> Source<'a> {
             || events.progress().cursor().bytes != cursor.bytes)
     }
 
-    /// Says so if only lengths tell that a file is a position's.
-    pub(super) fn say_if_uncompared(&self, number: Number, file: &ListedFile, found: &Comparison) {
+    /// Reports if only lengths tell that a file is a position's.
+    pub(super) fn report_if_uncompared(
+        &self,
+        number: Number,
+        file: &ListedFile,
+        found: &Comparison,
+    ) {
         if found.equal == 0 && found.uncompared() > 0 {
-            let [name, original] = [shown(&file.path), self.name_of(number)];
-            self.status.say(format_args!(
-                "note: {name} is taken for the earlier {original} by its name or time, and by its length: its {} are erased or left out, and cannot be compared",
-                count_of(found.uncompared(), "event")
-            ));
+            self.status.report(Notice::Uncompared {
+                file: file.path.clone(),
+                earlier: self.name_of(number),
+                events: found.uncompared(),
+            });
         }
     }
 

@@ -1,7 +1,6 @@
 //! What a source has done so far, for its summary, its progress and its metrics.
 
 use std::collections::HashSet;
-use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -9,8 +8,10 @@ use parking_lot::{Mutex, MutexGuard};
 use scribe_client::metrics::Scrape;
 use serde::Serialize;
 
-/// So many messages are remembered, so that a follower does not repeat them each second.
-const SAID_MAX: usize = 100_000;
+use super::notice::Notice;
+
+/// So many subjects are remembered, so that a follower does not repeat them each second.
+const SUBJECTS_MAX: usize = 100_000;
 
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct Counts {
@@ -68,47 +69,55 @@ fn is_zero(number: &u64) -> bool {
 #[derive(Clone)]
 pub struct Status {
     counts: Arc<Mutex<Counts>>,
-    said: Arc<Mutex<HashSet<String>>>,
-    print: Arc<dyn Fn(&str) + Send + Sync>,
+    listener: Arc<dyn Fn(Notice) + Send + Sync>,
     began: Instant,
 }
 
 impl Status {
-    /// `print` gets each line for the user.
-    pub fn new(print: impl Fn(&str) + Send + Sync + 'static) -> Status {
-        Status {
-            counts: Arc::default(),
-            said: Arc::default(),
-            print: Arc::new(print),
-            began: Instant::now(),
-        }
+    /// `listener` gets each notice, but only one about each lasting condition.
+    pub fn new(listener: impl Fn(Notice) + Send + Sync + 'static) -> Status {
+        let subjects = Mutex::new(HashSet::new());
+        let is_new = move |subject: u64| {
+            let mut subjects = subjects.lock();
+            if subjects.len() == SUBJECTS_MAX {
+                subjects.clear();
+            }
+            subjects.insert(subject)
+        };
+        let listener = move |notice: Notice| {
+            if notice.subject().is_none_or(&is_new) {
+                listener(notice);
+            }
+        };
+        Status { counts: Arc::default(), listener: Arc::new(listener), began: Instant::now() }
+    }
+
+    /// The same status, whose notices first pass `filter`. That sees repeated ones too.
+    pub(super) fn filtered(
+        &self,
+        filter: impl Fn(Notice) -> Option<Notice> + Send + Sync + 'static,
+    ) -> Status {
+        let next = Arc::clone(&self.listener);
+        let listener = move |notice| filter(notice).into_iter().for_each(&*next);
+        Status { listener: Arc::new(listener), ..self.clone() }
     }
 
     pub fn counts(&self) -> MutexGuard<'_, Counts> {
         self.counts.lock()
     }
 
-    pub fn say(&self, message: impl Display) {
-        message.to_string().lines().for_each(&*self.print);
-    }
-
-    /// Says a message, unless one about the same subject was said.
-    pub(super) fn say_once(&self, subject: impl Display, message: impl Display) {
-        let mut said = self.said.lock();
-        if said.len() == SAID_MAX {
-            said.clear();
-        }
-        if said.insert(subject.to_string()) {
-            self.say(message);
-        }
+    pub(super) fn report(&self, notice: Notice) {
+        (self.listener)(notice);
     }
 
     /// Notes whether the last request has failed.
     pub(super) fn set_outage(&self, error: Option<&scribe_client::Error>) {
         let was_away = std::mem::replace(&mut self.counts().is_ledger_away, error.is_some());
         match error {
-            Some(error) if !was_away => self.say(format_args!("warning: {error}; trying again")),
-            None if was_away => self.say("the ledger accepts requests again"),
+            Some(error) if !was_away => {
+                self.report(Notice::Unreachable { error: error.to_string() })
+            }
+            None if was_away => self.report(Notice::Reachable),
             _ => {}
         }
     }
@@ -137,9 +146,4 @@ impl Status {
         );
         scrape.into_text()
     }
-}
-
-/// A number with its noun. Scripts read these numbers, so they have no separators.
-pub fn count_of(number: u64, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }

@@ -3,6 +3,7 @@
 mod advice;
 mod description;
 mod inputs;
+mod notices;
 mod plain;
 mod runs;
 mod source;
@@ -18,8 +19,8 @@ use scribe_events::input::InputFormat;
 use scribe_events::reader::Layout;
 use scribe_ship::kinds::{KINDS, Kind};
 use scribe_ship::sources::advice::needs_source;
+use scribe_ship::sources::notice::count_of;
 use scribe_ship::sources::preview::{FilePreview, Preview};
-use scribe_ship::sources::status::count_of;
 
 use super::args::{ClientArgs, KeyArgs, parse_delimiter, parse_duration};
 use super::common::verifying::proved::ProofArgs;

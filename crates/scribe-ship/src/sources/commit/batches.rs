@@ -12,6 +12,7 @@ use crate::sources::ledger::{
     Commit, ConditionalPut, DEFERRED_INDEX, Part, StreamEntry, Transaction,
 };
 use crate::sources::logs::catalog::{FirstEvent, KnownPosition};
+use crate::sources::notice::Notice;
 use crate::sources::position::{Batch, ENTRIES_MAX, Gap, GapKind, Number, Position, Span, Start};
 use crate::sources::private_hash::private_hash;
 use crate::sources::row_keys::{KeyHash, KeyRecord};
@@ -378,7 +379,7 @@ impl Committer {
             }
         }
         if source.catalog.newest_index() < before {
-            source.status.say("warning: the ledger has lost its newest positions, as by a restore; the lines after them are sent again");
+            source.status.report(Notice::PositionsLost);
         }
         let is_foreign = |known: &KnownPosition| {
             Some(known.index) > before && known.position.writer != self.writer
@@ -426,10 +427,8 @@ fn record(source: &mut Source<'_>, update: Update, index: u64) {
         }
         counts.gaps += u64::from(gap.as_ref().is_some_and(|gap| gap.kind != GapKind::SplitLine));
     }
-    if let Some(gap) = gap.as_ref().filter(|_| !source.is_dry_run) {
-        source
-            .status
-            .say(format_args!("warning: gap: {gap}; {} records it", source.header().gaps_key()));
+    if let Some(gap) = gap.clone() {
+        source.status.report(Notice::Gap { gap, key: source.header().gaps_key() });
     }
     set_position(source, update, index);
 }

@@ -20,16 +20,12 @@ use crate::sources::source::Source;
 /// A position with so many spans has about 4 kB.
 const SPANS_MAX: usize = 100;
 
-/// What a sender has read since its last report: in a pass, or in one file of a dry run.
+/// The new events that a transfer has read.
 #[derive(Default)]
-pub(crate) struct Report {
-    /// The events of a file that has no position.
-    pub(crate) events: u64,
-    /// The new events.
+pub(crate) struct NewEvents {
     pub(crate) contents: ContentCounts,
-    /// The beginning of the first new event.
+    /// The beginning of the first.
     pub(crate) first: Option<String>,
-    pub(crate) warnings: Vec<String>,
 }
 
 pub(crate) struct Transfer<'t, 'a> {
@@ -64,14 +60,14 @@ struct Queue {
 }
 
 impl Transfer<'_, '_> {
-    pub(crate) fn send(mut self, report: &mut Report) -> Result<FileEnd, Error> {
+    pub(crate) fn send(mut self, new_events: &mut NewEvents) -> Result<FileEnd, Error> {
         let file = self.file;
         let has_more = file.whole.as_ref().is_none_or(|whole| {
             whole.has_unfinished_line || file.length().bytes > self.sent.cursor().bytes
         });
         let mut queue = Queue::default();
         let end = if has_more {
-            self.send_full_batches(&mut queue, report)
+            self.send_full_batches(&mut queue, new_events)
         } else {
             Ok(FileEnd::Nothing)
         };
@@ -135,7 +131,7 @@ impl Transfer<'_, '_> {
     fn send_full_batches(
         &mut self,
         queue: &mut Queue,
-        report: &mut Report,
+        new_events: &mut NewEvents,
     ) -> Result<FileEnd, Error> {
         let file = self.file;
         let mut events = ReadAhead::open(file, self.source.format(), self.sent)?;
@@ -173,10 +169,10 @@ impl Transfer<'_, '_> {
             while shorter_index.is_some() && !queue.events.is_empty() {
                 self.send_batch(queue, false, &mut || ())?;
             }
-            report.first.get_or_insert_with(|| excerpt(&event.bytes));
+            new_events.first.get_or_insert_with(|| excerpt(&event.bytes));
             queue.bytes += event.bytes.len();
             let content_type = content_type.unwrap_or_else(|| event_content_type(&event.bytes));
-            report.contents.add(&event.bytes, content_type);
+            new_events.contents.add(&event.bytes, content_type);
             queue.events.push(QueuedEvent {
                 content_type,
                 event,

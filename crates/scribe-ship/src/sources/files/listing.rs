@@ -147,7 +147,7 @@ fn sort_by_age(files: &mut [ListedFile]) {
 }
 
 /// A path for a message.
-pub(crate) fn shown(path: &Path) -> String {
+pub fn shown(path: &Path) -> String {
     let here = std::env::current_dir().ok().filter(|here| here.parent().is_some());
     let path = here.and_then(|here| path.strip_prefix(here).ok()).unwrap_or(path);
     scribe_proof::readable::line(&path.to_string_lossy())

@@ -18,10 +18,10 @@ use crate::sources::files::listing::{FileListing, is_in_place};
 use crate::sources::files::reading::{Events, Progress};
 use crate::sources::files::survey::{FileLength, SurveyedFile};
 use crate::sources::ledger::StoredEvent;
+use crate::sources::notice::{Kinship, Resemblance, count_of};
 use crate::sources::position::{Batch, Number, Span, State};
 use crate::sources::private_hash::private_hash;
 use crate::sources::settings::splitting::is_document;
-use crate::sources::status::count_of;
 
 /// A new file may overlap so many newest positions.
 const RECENT_POSITIONS: usize = 8;
@@ -31,16 +31,6 @@ const EARLY_SAMPLES: usize = 8;
 const CLEANED_EVENTS_MIN: u64 = 10;
 /// At least so many newest positions are searched for an erased first event.
 const SEARCHED_POSITIONS_MIN: u64 = 64;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kinship {
-    /// The file is the earlier one, less some lines, and perhaps with more at its end.
-    Edited,
-    /// The two are logs of periods that overlap.
-    Overlapping,
-    /// The file is the earlier one, with changed lines. It is held back, because its other lines would be doubled.
-    Changed,
-}
 
 /// What a new file has in common with an earlier one.
 pub(crate) struct Relation {
@@ -87,34 +77,19 @@ impl Relation {
         if !self.is_shared() {
             return Err(Error::File(FileProblem::new(
                 ProblemKind::Derived,
-                format!("it {}", self.in_words(earlier_name)),
+                format!("it {}", self.summary(earlier_name)),
                 "remove the changed lines from it, or move it away; or continue after it, with a new --source and --from-end",
             )));
         }
         Ok(())
     }
 
-    /// What the user is told, after the file's name.
-    pub(crate) fn in_words(&self, earlier_name: &str) -> String {
-        let overlap = &self.overlap;
-        let common = count_of(overlap.equal, "event");
-        let words = match self.kinship {
-            Kinship::Edited => format!(
-                "is what was sent from {earlier_name}, less some lines; its {common} from there are not sent again"
-            ),
-            Kinship::Overlapping => {
-                format!("overlaps {earlier_name} in {common}; only its other events are sent")
-            }
-            Kinship::Changed => {
-                format!("has {common} that were sent from {earlier_name}, but also changed lines")
-            }
-        };
-        match overlap.uncompared.saturating_sub(overlap.skipped()) {
-            0 => words,
-            lines => format!(
-                "{words}. Neither compared nor sent: {} in the place of erased events",
-                count_of(lines, "line")
-            ),
+    pub(crate) fn summary(&self, earlier_name: &str) -> Resemblance {
+        Resemblance {
+            kinship: self.kinship,
+            earlier: earlier_name.to_owned(),
+            common: self.overlap.equal,
+            uncompared: self.overlap.uncompared.saturating_sub(self.overlap.skipped()),
         }
     }
 }

@@ -17,6 +17,7 @@ use super::directory::SeededDirectory;
 use super::outcome::{Command, csv};
 use super::seeds;
 use crate::sources::error::Error;
+use crate::sources::preview::preview;
 
 const COLUMNS: [&str; 4] = ["id", "time", "user", "state"];
 
@@ -193,7 +194,7 @@ impl Story {
                 Step::Run { rows, is_whole } => {
                     runs += 1;
                     // A new source rejects the whole run for a malformed file, and so does one that gets a key.
-                    let preview = command.source().preview(false);
+                    let preview = preview(command.source(), false);
                     let is_refused = preview.is_err()
                         || command.ledger.size() == 0 && preview.unwrap().held_files > 0;
                     if !has_key || is_refused {

@@ -165,6 +165,23 @@ fn file_that_is_cut_and_refilled_between_two_reads_joins_no_lines() {
 }
 
 #[test]
+fn follower_reports_a_lasting_condition_once_whatever_its_numbers() {
+    let directory = tempfile::tempdir().unwrap();
+    let (command, log) = (
+        outcome::Command::new(directory.path(), InputFormat::default()),
+        directory.path().join("audit.log"),
+    );
+    let mut follower = Sender::start(command.source(), false, None).unwrap();
+    for text in ["{}\nplain\n", "{}\n{}\nplain\nplain\n"] {
+        append(&log, text);
+        follower.catch_up().unwrap();
+    }
+    let said = command.said();
+    assert_eq!(command.ledger.events().len(), 6);
+    assert!(said.starts_with("NotJson") && said.lines().count() == 1, "{said}");
+}
+
+#[test]
 fn idle_follower_writes_nothing_and_a_rotation_costs_it_no_receipts() {
     let (directory, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
     let log = directory.path().join("audit.log");

@@ -10,7 +10,9 @@ use super::header;
 use super::memory::MemoryLedger;
 use crate::sources::check::CheckReport;
 use crate::sources::error::Error;
+use crate::sources::notice::Notice;
 use crate::sources::position::Header;
+use crate::sources::preview::preview;
 use crate::sources::sender::Sender;
 use crate::sources::settings::Settings;
 use crate::sources::source::Source;
@@ -28,6 +30,7 @@ pub(super) struct Command {
 #[derive(Debug)]
 pub(super) struct Outcome {
     pub(super) counts: Counts,
+    /// The notices that the command would print, in their debug form.
     pub(super) said: String,
 }
 
@@ -62,7 +65,11 @@ impl Command {
 
     fn arguments(&self) -> (Flags, Lister, Status) {
         let said = Arc::clone(&self.said);
-        let status = Status::new(move |line| *said.lock() += &format!("{line}\n"));
+        let status = Status::new(move |notice| match notice {
+            Notice::Examined { .. } | Notice::Read { .. } => {}
+            Notice::Input { warning, .. } if warning.is_for_dry_run => {}
+            notice => *said.lock() += &format!("{notice:?}\n"),
+        });
         let header = Header { name: self.name.clone(), ..header() };
         (
             Flags { header, format: self.format.clone() },
@@ -100,7 +107,7 @@ impl Command {
     #[track_caller]
     pub(super) fn run(&self) -> Outcome {
         let size = self.ledger.size();
-        let (preview, check) = (self.source().preview(false).unwrap(), self.check());
+        let (preview, check) = (preview(self.source(), false).unwrap(), self.check());
         assert_eq!(self.ledger.size(), size);
         let gaps = self.ledger.gaps().len();
         let outcome = self.try_run(false).unwrap();

@@ -8,6 +8,7 @@ use super::outcome::csv;
 use super::row_keys::{start, table, write};
 use crate::sources::equality::digest_of;
 use crate::sources::error::Error;
+use crate::sources::preview::preview;
 use crate::sources::row_keys::{key_of, numbered};
 use crate::sources::sender::Sender;
 
@@ -204,15 +205,11 @@ fn pending_line_is_sent_by_a_run_that_names_another_file() {
             file.set_modified(UNIX_EPOCH).unwrap();
             write(&mut directory, "february", format!("{header}3,cy\n"));
             command.files = vec![february];
-            let foreseen = command.source().preview(false).unwrap().files.len();
+            let foreseen = preview(command.source(), false).unwrap().files.len();
             let outcome = command.try_run(false).unwrap();
             let stored = command.ledger.events().iter().filter(|row| row.contains("bob")).count();
             assert_eq!((stored, foreseen), if has_grown { (0, 1) } else { (1, 2) }, "{text}");
-            assert_eq!(
-                outcome.said.contains("january is still not sent"),
-                has_grown,
-                "{outcome:?}"
-            );
+            assert_eq!(outcome.said.contains("PendingFileChanged"), has_grown, "{outcome:?}");
         }
     }
 }

@@ -267,6 +267,6 @@ fn source_gets_a_key_only_if_it_can_find_its_rows_that_are_not_erased() {
     }
     command.ledger.hides_events.set(false);
     let outcome = command.run();
-    assert!(outcome.said.contains("the key of 1 earlier row"), "{outcome:?}");
+    assert!(outcome.said.contains("unknown: 1 }"), "{outcome:?}");
     assert_eq!(outcome.sent_and_held(), (10, 0));
 }

@@ -12,8 +12,8 @@ use scribe_client::{Error, ErrorCode, VerifyingClient};
 use scribe_events::input::InputFormat;
 use scribe_events::review::{ContentCounts, seems_json};
 use scribe_ship::appending::stoppable::Stop;
+use scribe_ship::sources::notice::count_of;
 use scribe_ship::sources::remote::{RETRY_PAUSE, may_pass};
-use scribe_ship::sources::status::count_of;
 use serde::Serialize;
 
 use super::Arguments;

@@ -11,18 +11,21 @@ use scribe_client::{Client, ErrorCode, Keys};
 use scribe_events::input::InputFormat;
 use scribe_ship::sources::check::CheckReport;
 use scribe_ship::sources::error::Error;
+use scribe_ship::sources::notice::count_of;
 use scribe_ship::sources::position::Header;
+use scribe_ship::sources::preview::preview;
 use scribe_ship::sources::remote::{RETRY_PAUSE, Remote};
 use scribe_ship::sources::row_keys::KeylessRows;
 use scribe_ship::sources::sender::Sender;
 use scribe_ship::sources::source::Source;
-use scribe_ship::sources::status::{Counts, Status, count_of};
+use scribe_ship::sources::status::{Counts, Status};
 use scribe_ship::sources::{Flags, Lister};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use super::advice::command_with;
 use super::description::describe;
+use super::notices;
 use super::{Arguments, print_preview};
 use crate::cli::common::erasure::erasures::in_words;
 use crate::cli::common::serving::metrics::serve_metrics_at;
@@ -70,11 +73,11 @@ pub(super) async fn run(
     let bar = progress(Some(0), ProgressUnit::Bytes);
     let status = Status::new({
         let bar = bar.clone();
-        move |line| bar.suspend(|| say(line))
+        move |notice| notices::text_of(&notice).into_iter().for_each(|text| say_above(&bar, &text))
     });
     if let Some(address) = arguments.metrics_addr {
         let (shown, name) = (status.clone(), name.to_owned());
-        status.say(serve_metrics_at(address, move || shown.metrics(&name)).await?);
+        say_above(&bar, &serve_metrics_at(address, move || shown.metrics(&name)).await?);
     }
     let abort = CancellationToken::new();
     let _abort_at_exit = abort.clone().drop_guard();
@@ -127,6 +130,10 @@ pub(super) async fn run(
     }
     let stopped = failure(Error::Stopped, name);
     Err(if writes { with_progress(stopped, &counts) } else { stopped })
+}
+
+fn say_above(bar: &ProgressBar, text: &str) {
+    bar.suspend(|| text.lines().for_each(say));
 }
 
 /// Never ends.
@@ -182,7 +189,7 @@ impl Job {
         }
         self.warn_of_retention().map_err(failed)?;
         if arguments.dry_run {
-            let preview = source.preview(arguments.from_end).map_err(failed)?;
+            let preview = preview(source, arguments.from_end).map_err(failed)?;
             self.bar.finish_and_clear();
             return print_preview(output, &preview);
         }
@@ -313,10 +320,13 @@ impl Job {
         if let Some(rule) =
             self.remote.ask(async || retention_over(&self.remote.client, &prefix).await)?
         {
-            self.remote.status.say(format_args!(
-                "warning: a retention rule ({rule}) will erase this source's positions, and the source then stops\nhint: keep them: scribe hold add --prefix {}",
-                shell_word(&prefix)
-            ));
+            say_above(
+                &self.bar,
+                &format!(
+                    "warning: a retention rule ({rule}) will erase this source's positions, and the source then stops\nhint: keep them: scribe hold add --prefix {}",
+                    shell_word(&prefix)
+                ),
+            );
         }
         Ok(())
     }
