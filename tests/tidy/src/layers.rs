@@ -14,7 +14,7 @@ const LAYERS: [(&str, &str); 13] = [
     ("scribe-store", "convert protocol proof"),
     ("scribe-ship", "events client convert protocol proof"),
     ("scribe-postgres", "client protocol proof"),
-    ("scribe-events", "client convert protocol proof"),
+    ("scribe-events", "convert protocol proof"),
     ("scribe-client", "protocol proof"),
     ("scribe-protocol", "proof"),
     ("scribe-convert", "proof"),
