@@ -2,8 +2,11 @@
 
 pub mod deleted;
 
+use crate::client::ListErasures;
 use crate::limits::PAGE_LIMIT_MAX;
-use crate::wire::{ERASURE_INDEXES_MAX, ErasureList, ErasureView};
+use crate::wire::{
+    ERASURE_INDEXES_MAX, ErasureAction, ErasureGround, ErasureList, ErasureState, ErasureView,
+};
 use crate::{Client, Error, Keys};
 
 /// Longest pause between two transactions that count as one command's.
@@ -12,7 +15,7 @@ const ORDER_GAP_MAX_MS: u64 = 30_000;
 /// The entries that the caller may see, and why retention has stopped.
 pub async fn entries(
     client: &Client,
-    action: Option<&str>,
+    action: Option<ErasureAction>,
 ) -> Result<(Vec<ErasureView>, Option<String>), Error> {
     list_from(client, action, 0).await.map(|list| (list.erasures, list.retention_problem))
 }
@@ -23,7 +26,7 @@ pub async fn transaction_of(
     view: &ErasureView,
 ) -> Result<Vec<ErasureView>, Error> {
     let from = view.index.saturating_sub(ERASURE_INDEXES_MAX as u64);
-    let near = list_from(client, Some("erase"), from).await?.erasures;
+    let near = list_from(client, Some(ErasureAction::Erase), from).await?.erasures;
     let own = near.chunk_by(are_together).find(|some| some.iter().any(|it| it.index == view.index));
     Ok(own.unwrap_or_default().to_vec())
 }
@@ -39,7 +42,7 @@ fn are_alike(one: &ErasureView, other: &ErasureView) -> bool {
 
 /// The erase entries of this one's order. Without a reference, no entry names its command, so this errs towards too many.
 pub async fn order_of(client: &Client, view: &ErasureView) -> Result<Vec<u64>, Error> {
-    let (mut all, _) = entries(client, Some("erase")).await?;
+    let (mut all, _) = entries(client, Some(ErasureAction::Erase)).await?;
     if view.reference.is_some() {
         all.retain(|it| {
             erases(it) && (&it.ground, &it.reference) == (&view.ground, &view.reference)
@@ -48,8 +51,8 @@ pub async fn order_of(client: &Client, view: &ErasureView) -> Result<Vec<u64>, E
     }
     all.retain(|it| erases(it) && are_alike(it, view));
     let transactions: Vec<_> = all.chunk_by(are_together).collect();
-    let is_of_many =
-        !view.author.is_empty() && matches!(view.ground.as_deref(), Some("retention" | "again"));
+    let is_of_many = !view.author.is_empty()
+        && matches!(view.ground, Some(ErasureGround::Retention | ErasureGround::Again));
     let orders = transactions.chunk_by(|one, next| {
         let is_search = one[0].key.is_some() && next[0].only_index.is_some();
         (is_of_many || is_search || one.len() == ERASURE_INDEXES_MAX)
@@ -62,7 +65,8 @@ pub async fn order_of(client: &Client, view: &ErasureView) -> Result<Vec<u64>, E
 
 /// Whether an entry erases values, and is no request.
 pub fn erases(view: &ErasureView) -> bool {
-    view.action == "erase" && matches!(view.state.as_str(), "in_force" | "done")
+    view.action == ErasureAction::Erase
+        && matches!(view.state, ErasureState::InForce | ErasureState::Done)
 }
 
 /// Whether an entry is about any of these keys.
@@ -73,13 +77,13 @@ pub fn overlaps(view: &ErasureView, keys: &Keys) -> bool {
 /// All pages from the index `from` on, as one.
 pub async fn list_from(
     client: &Client,
-    action: Option<&str>,
+    action: Option<ErasureAction>,
     mut from: u64,
 ) -> Result<ErasureList, Error> {
     let (mut all, mut partial) = (Vec::new(), false);
     loop {
         let request = client.erasures(from).limit(PAGE_LIMIT_MAX as u64);
-        let page = action.into_iter().fold(request, |request, name| request.action(name)).send();
+        let page = action.iter().cloned().fold(request, ListErasures::action).send();
         let mut page = page.await?;
         all.append(&mut page.erasures);
         partial |= page.partial;
@@ -95,5 +99,5 @@ pub async fn list_from(
 
 /// Whether a rule holds, or waits for its confirmation.
 pub fn is_open(view: &ErasureView) -> bool {
-    matches!(view.state.as_str(), "in_force" | "requested")
+    matches!(view.state, ErasureState::InForce | ErasureState::Requested)
 }

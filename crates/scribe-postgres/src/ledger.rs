@@ -1,6 +1,6 @@
 //! Reads from the ledger, without proofs.
 
-use scribe_client::wire::{At, EntryView, KEYS_GET_MAX, Kind, PrevView};
+use scribe_client::wire::{At, EntryView, ErasureAction, KEYS_GET_MAX, Kind, PrevView};
 use scribe_client::{Client, ErrorCode};
 use serde::de::DeserializeOwned;
 
@@ -181,7 +181,7 @@ pub(crate) async fn taken(client: &Client, key: &str) -> Result<Option<(u64, boo
 
 /// False if the ledger has no erasure of keys that the token may read.
 pub(crate) async fn may_have_erasures(client: &Client) -> Result<bool> {
-    let page = client.erasures(0).action("erase").limit(1).send().await?;
+    let page = client.erasures(0).action(ErasureAction::Erase).limit(1).send().await?;
     Ok(!page.erasures.is_empty() || page.next.is_some())
 }
 

@@ -25,6 +25,7 @@ mod query;
 pub mod receipts;
 mod search;
 mod sign_in;
+mod states;
 mod stream;
 
 use std::collections::BTreeMap;
@@ -77,6 +78,10 @@ pub use search::{
 pub use sign_in::{
     HEADER_PRINCIPAL, Identity, Issuer, OwnIdentity, SIGN_IN_VERSION, SignInChange, SignInProvider,
     SignInProviders, SignInRecord, SignInRequest, SignInRules,
+};
+pub use states::{
+    ArchiveOutcome, ErasureAction, ErasureGround, ErasureState, MemberRole, OrderAction,
+    OrderState, RaftRole, RequestAction,
 };
 pub use stream::{
     MEDIA_JSON, STREAM_BODY_LENGTH_MAX, StreamAppended, StreamGap, event_content_type,

@@ -1,6 +1,7 @@
 //! Exports a running node as one file of lines, with the receipts of the erasures that are ordered meanwhile.
 
 use scribe_client::Client;
+use scribe_client::wire::{ErasureAction, ErasureState};
 use scribe_proof::TreeSize;
 
 use super::source::{known_level, or_newer, served_entries, served_level};
@@ -90,9 +91,12 @@ fn has_erasures(level: FormatLevel) -> bool {
 async fn later_erasures(client: &Client, size: TreeSize) -> Result<Vec<String>, ExportError> {
     let (mut receipts, mut next, mut length) = (Vec::new(), Some(size.get()), 0);
     while let Some(from) = next {
-        let page = client.erasures(from).action("erase").send().await?;
+        let page = client.erasures(from).action(ErasureAction::Erase).send().await?;
         next = page.next.filter(|next| *next > from);
-        for view in page.erasures.iter().filter(|view| ["in_force", "done"].contains(&&*view.state))
+        for view in page
+            .erasures
+            .iter()
+            .filter(|view| matches!(view.state, ErasureState::InForce | ErasureState::Done))
         {
             let text = client.erasure_receipt(view.index).await?.to_text();
             length += text.len();

@@ -9,7 +9,7 @@ use super::{Call, Client, not_understood, random_key};
 use crate::error::Error;
 use crate::retry::Safety;
 use crate::wire::{
-    ErasureList, ErasureOutcome, ErasureRequest, ErasureView, HEADER_IDEMPOTENCY_KEY,
+    ErasureAction, ErasureList, ErasureOutcome, ErasureRequest, ErasureView, HEADER_IDEMPOTENCY_KEY,
 };
 
 const ERASURES: &str = "/v1/erasures";
@@ -89,7 +89,7 @@ impl OrderErasure<'_> {
 
     /// Why; [`Ground::Request`](scribe_proof::erasure::Ground::Request) unless set.
     pub fn ground(mut self, ground: scribe_proof::erasure::Ground) -> Self {
-        self.request.ground = Some(ground.name().to_owned());
+        self.request.ground = Some(ground.into());
         self
     }
 
@@ -171,9 +171,9 @@ pub struct ListErasures<'a> {
 }
 
 impl ListErasures<'_> {
-    /// Only entries with this action, such as `hold`.
-    pub fn action(mut self, action: &str) -> Self {
-        self.call.query("action", action);
+    /// Only entries with this action, such as [`ErasureAction::Hold`] or `"hold"`.
+    pub fn action(mut self, action: impl Into<ErasureAction>) -> Self {
+        self.call.query("action", action.into().as_str());
         self
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use scribe_client::wire::MemberRole;
 use scribe_client::{Client, Wait};
 use serde_json::{Value, json};
 
@@ -332,7 +333,7 @@ async fn any_node_reports_and_changes_the_members() {
     let joined = cluster.join(follower).await;
     let members = client.members().await.unwrap();
     let learner = members.iter().find(|member| member.node_id == joined);
-    assert_eq!(learner.unwrap().role, "learner");
+    assert_eq!(learner.unwrap().role, MemberRole::Learner);
     eventually("the learner is close enough to vote", async || {
         client.promote(joined).await.is_ok()
     })

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use scribe_client::Client;
+use scribe_client::wire::{ErasureAction, ErasureGround};
 
 use crate::error::{Error, Result};
 use crate::ledger::{self, Keys, Value, Values};
@@ -110,10 +111,11 @@ pub(super) async fn deleted_by_erasures(
     let (mut rows, mut values, mut keys) = (BTreeMap::new(), Values::new(), BTreeSet::new());
     let mut from = ledger::may_have_erasures(client).await?.then_some(0);
     while let Some(first) = from {
-        let page = client.erasures(first).action("erase").send().await?;
+        let page = client.erasures(first).action(ErasureAction::Erase).send().await?;
         from = page.next;
         // Retention deletes no key.
-        for erasure in page.erasures.iter().filter(|one| one.ground.as_deref() != Some("retention"))
+        for erasure in
+            page.erasures.iter().filter(|one| one.ground != Some(ErasureGround::Retention))
         {
             let Some(range) = erasure.keys().map_err(Error::other)? else { continue };
             let below = erasure.below.unwrap_or(erasure.index);

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Format, HexHash};
+use super::{Format, HexHash, MemberRole, RaftRole};
 
 /// Answer to `GET /health/live` and `/health/ready` (200 or 503).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -20,7 +20,8 @@ pub struct Health {
     /// The leader it knows.
     pub current_leader: Option<u64>,
     /// Its Raft role: `leader`, `follower`, `candidate`, `learner` or `shutdown`.
-    pub state: String,
+    #[schema(value_type = String)]
+    pub state: RaftRole,
     /// Raft's last log index; `null` if the log is empty.
     pub last_log_index: Option<u64>,
     /// Raft's last applied log index.
@@ -75,7 +76,8 @@ pub struct Member {
     /// Raft id, never used again.
     pub node_id: u64,
     /// `voter` or `learner`.
-    pub role: String,
+    #[schema(value_type = String)]
+    pub role: MemberRole,
     /// Where other nodes reach it.
     pub raft_addr: String,
     /// Where clients reach it; empty if it has not said.
@@ -85,7 +87,8 @@ pub struct Member {
     /// Why it did not.
     pub error: Option<String>,
     /// Its Raft role: `leader`, `follower`, `candidate`, `learner` or `shutdown`.
-    pub state: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub state: Option<RaftRole>,
     /// Raft's term.
     pub term: Option<u64>,
     /// The last log index that the leader knows the member to have; only the leader answers this.

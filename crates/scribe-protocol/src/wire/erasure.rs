@@ -1,11 +1,12 @@
 //! Erasures and their rules.
 
-use scribe_proof::erasure::{Action, Erasure, InArchive, Keys};
+use scribe_proof::erasure::{Action, Erasure, Keys};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::bytes::{from_members, to_members};
 use super::capped;
+use super::{ArchiveOutcome, ErasureAction, ErasureGround, ErasureState, RequestAction};
 
 /// Leaf indexes in one `POST /v1/erasures`.
 pub const ERASURE_INDEXES_MAX: usize = 1_024;
@@ -109,7 +110,8 @@ with_keys! {
     #[serde(deny_unknown_fields)]
     pub struct ErasureRequest {
         /// `erase`, `hold`, `retain`, `guard`, `allow`, `end`, `confirm` or `run`.
-        pub action: String,
+        #[schema(value_type = String)]
+        pub action: RequestAction,
         /// `erase`: only the version at this leaf index.
         #[serde(default, deserialize_with = "some_number", skip_serializing_if = "Option::is_none")]
         pub index: Option<u64>,
@@ -122,7 +124,8 @@ with_keys! {
         pub through: Option<Vec<u64>>,
         /// `erase`: `request` (the default), `mistake`, `lost` or `again`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub ground: Option<String>,
+        #[schema(value_type = Option<String>)]
+        pub ground: Option<ErasureGround>,
         /// A ticket or a case number, which stays for ever: at most 64 of `A-Z a-z 0-9 - _ .`
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub reference: Option<String>,
@@ -260,8 +263,8 @@ impl ErasureRequest {
         self
     }
 
-    fn new(action: &str, keys: Option<&Keys>) -> Self {
-        let mut request = Self { action: action.to_owned(), ..Self::default() };
+    fn new(action: RequestAction, keys: Option<&Keys>) -> Self {
+        let mut request = Self { action, ..Self::default() };
         if let Some(keys) = keys {
             request.name_keys(keys);
         }
@@ -270,17 +273,17 @@ impl ErasureRequest {
 
     /// Erases all versions that these keys have so far.
     pub fn erase(keys: &Keys) -> Self {
-        Self::new("erase", Some(keys))
+        Self::new(RequestAction::Erase, Some(keys))
     }
 
     /// Forbids erasures of these keys; with an age, of their younger entries.
     pub fn hold(keys: &Keys, age_ms: Option<u64>) -> Self {
-        Self { age_ms, ..Self::new("hold", Some(keys)) }
+        Self { age_ms, ..Self::new(RequestAction::Hold, Some(keys)) }
     }
 
     /// Has the ledger erase each value of these keys at an age.
     pub fn retain(keys: &Keys, age_ms: u64) -> Self {
-        Self { age_ms: Some(age_ms), ..Self::new("retain", Some(keys)) }
+        Self { age_ms: Some(age_ms), ..Self::new(RequestAction::Retain, Some(keys)) }
     }
 
     /// Demands a request before each erasure. Without delay and second author, the guard ends.
@@ -288,28 +291,28 @@ impl ErasureRequest {
         Self {
             age_ms: Some(delay_ms),
             second_author: Some(second_author),
-            ..Self::new("guard", None)
+            ..Self::new(RequestAction::Guard, None)
         }
     }
 
     /// Lets a principal erase and delete these keys.
     pub fn allow(keys: &Keys, principal: u64) -> Self {
-        Self { principal: Some(principal), ..Self::new("allow", Some(keys)) }
+        Self { principal: Some(principal), ..Self::new(RequestAction::Allow, Some(keys)) }
     }
 
     /// Ends the request, hold, rule of retention or permission at this leaf index.
     pub fn end(index: u64) -> Self {
-        Self { basis: Some(index), ..Self::new("end", None) }
+        Self { basis: Some(index), ..Self::new(RequestAction::End, None) }
     }
 
     /// Confirms the request at this leaf index, and the others of its transaction.
     pub fn confirm(index: u64) -> Self {
-        Self { basis: Some(index), ..Self::new("confirm", None) }
+        Self { basis: Some(index), ..Self::new(RequestAction::Confirm, None) }
     }
 
     /// Runs all rules of retention, also overdue ones.
     pub fn run() -> Self {
-        Self::new("run", None)
+        Self::new(RequestAction::Run, None)
     }
 }
 
@@ -385,15 +388,18 @@ with_keys! {
         /// `p` and the id of a principal, or `n` and the id of an operator's node. Empty for the ledger itself.
         pub author: String,
         /// `erase`, `hold`, `retain`, `guard`, `end`, `done` or `allow`.
-        pub action: String,
+        #[schema(value_type = String)]
+        pub action: ErasureAction,
         /// `requested`, `confirmed`, `ended`, `in_force` or `done`.
-        pub state: String,
+        #[schema(value_type = String)]
+        pub state: ErasureState,
         /// The entry that confirmed it, ended it, or reported it done.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub closed_by: Option<u64>,
         /// `erase`: `request`, `mistake`, `retention`, `lost` or `again`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub ground: Option<String>,
+        #[schema(value_type = Option<String>)]
+        pub ground: Option<ErasureGround>,
         /// `erase`: the versions are among so many entries. `done`: so are the erasures.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub below: Option<u64>,
@@ -417,7 +423,8 @@ with_keys! {
         pub ends: Option<u64>,
         /// `done`: `none`, `replaced` or `may_keep_versions`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub in_archive: Option<String>,
+        #[schema(value_type = Option<String>)]
+        pub in_archive: Option<ArchiveOutcome>,
         /// A ticket or a case number.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub reference: Option<String>,
@@ -443,14 +450,15 @@ impl ErasureView {
             index,
             timestamp_ms,
             author: String::from_utf8_lossy(author).into_owned(),
-            state: if erasure.requested { "requested" } else { "in_force" }.to_owned(),
+            state: if erasure.requested { ErasureState::Requested } else { ErasureState::InForce },
+            action: ErasureAction::from(&erasure.action),
             basis: erasure.basis.map(|basis| basis.get()),
             reference: Some(erasure.reference.clone()).filter(|text| !text.is_empty()),
             ..Self::default()
         };
         match erasure.action {
             Action::Erase { ground, below, only_last } => {
-                (view.ground, view.below) = (Some(ground.name().to_owned()), Some(below.get()));
+                (view.ground, view.below) = (Some(ground.into()), Some(below.get()));
                 view.only_index = below.last_index().filter(|_| only_last).map(|last| last.get());
             }
             Action::Hold { age_ms } => view.age_ms = Some(age_ms).filter(|age_ms| *age_ms > 0),
@@ -460,35 +468,15 @@ impl ErasureView {
             }
             Action::End { of } => view.ends = Some(of.get()),
             Action::Done { below, archive } => {
-                let archive = match archive {
-                    InArchive::NoArchive => "none",
-                    InArchive::Replaced => "replaced",
-                    _ => "may_keep_versions",
-                };
-                (view.below, view.in_archive) = (Some(below.get()), Some(archive.to_owned()));
+                (view.below, view.in_archive) = (Some(below.get()), Some(archive.into()));
             }
             Action::Allow { principal } => view.principal = Some(principal),
             _ => {}
         }
-        view.action = Self::name_of(&erasure.action).to_owned();
         if Self::names_keys(&erasure.action) {
             view.name_keys(&erasure.keys);
         }
         view
-    }
-
-    /// The field `action` of an entry.
-    pub fn name_of(action: &Action) -> &'static str {
-        match action {
-            Action::Erase { .. } => "erase",
-            Action::Hold { .. } => "hold",
-            Action::Retain { .. } => "retain",
-            Action::Guard { .. } => "guard",
-            Action::End { .. } => "end",
-            Action::Done { .. } => "done",
-            Action::Allow { .. } => "allow",
-            _ => "unknown",
-        }
     }
 
     /// Whether an entry with this action is about keys.

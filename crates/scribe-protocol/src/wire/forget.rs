@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{OrderPart, capped};
+use super::{OrderAction, OrderPart, OrderState, capped};
 
 /// Most keys, most prefixes and most searches of one [`ForgetRequest`].
 pub const FORGET_PLACES_MAX: usize = 1_024;
@@ -160,7 +160,8 @@ pub struct HeldPart {
 #[non_exhaustive]
 pub struct OrderRequest {
     /// `erase`, `confirm` or `cancel`.
-    pub action: String,
+    #[schema(value_type = String)]
+    pub action: OrderAction,
     /// Names the order.
     pub reference: String,
     /// `erase`: those of a plan.
@@ -175,28 +176,23 @@ pub struct OrderRequest {
 }
 
 impl OrderRequest {
-    fn new(action: &str, reference: &str, below: Option<u64>) -> Self {
-        Self {
-            action: action.to_owned(),
-            reference: reference.to_owned(),
-            below,
-            ..Self::default()
-        }
+    fn new(action: OrderAction, reference: &str, below: Option<u64>) -> Self {
+        Self { action, reference: reference.to_owned(), below, ..Self::default() }
     }
 
     /// Erases the parts of a plan. Under a guard, it requests that.
     pub fn erase(reference: &str, parts: Vec<OrderPart>) -> Self {
-        Self { parts, ..Self::new("erase", reference, None) }
+        Self { parts, ..Self::new(OrderAction::Erase, reference, None) }
     }
 
     /// Confirms the order's requests among the first `below` entries.
     pub fn confirm(reference: &str, below: u64) -> Self {
-        Self::new("confirm", reference, Some(below))
+        Self::new(OrderAction::Confirm, reference, Some(below))
     }
 
     /// Cancels them, and discards the order's record of held values.
     pub fn cancel(reference: &str, below: u64) -> Self {
-        Self::new("cancel", reference, Some(below))
+        Self::new(OrderAction::Cancel, reference, Some(below))
     }
 }
 
@@ -211,7 +207,8 @@ pub struct OrderStatus {
     /// The first that applies: `requested` (a request waits under a guard), `unfinished` (one waits without a guard),
     /// `open` (a hold has lapsed and `released_values` remain, or the record of held values was erased), `cancelled` (values
     /// that were cancelled are still there, and no later run has erased anything), `in_force`, `done`, or `none`.
-    pub state: String,
+    #[schema(value_type = String)]
+    pub state: OrderState,
     /// The values that the order has erased, in all its runs.
     pub values: u64,
     /// Leaf index of its newest erase entry. When that is done, all are.

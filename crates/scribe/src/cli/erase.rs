@@ -6,7 +6,9 @@ mod listed;
 use std::path::PathBuf;
 
 use scribe_client::erasure_list::overlaps;
-use scribe_client::wire::{ERASURE_INDEXES_MAX, ERASURE_LIST_MAX, ErasureOutcome, ErasureRequest};
+use scribe_client::wire::{
+    ERASURE_INDEXES_MAX, ERASURE_LIST_MAX, ErasureGround, ErasureOutcome, ErasureRequest,
+};
 use scribe_client::{Client, Keys};
 
 use self::listed::Listed;
@@ -103,7 +105,11 @@ impl Arguments {
     /// A request for these keys, with what the flags say.
     fn request(&self, keys: &Keys) -> ErasureRequest {
         let mut request = self.reference.add_to(ErasureRequest::erase(keys));
-        request.ground = self.ground.map(|ground| format!("{ground:?}").to_lowercase());
+        request.ground = self.ground.map(|ground| match ground {
+            Ground::Request => ErasureGround::Request,
+            Ground::Mistake => ErasureGround::Mistake,
+            Ground::Lost => ErasureGround::Lost,
+        });
         (request.below, request.tombstones) = (self.below, self.no_delete.then_some(false));
         request.except_held = self.except_held;
         request

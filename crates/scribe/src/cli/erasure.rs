@@ -8,7 +8,9 @@ use std::path::PathBuf;
 
 use scribe_client::Client;
 use scribe_client::erasure_list::{erases, list_from, transaction_of};
-use scribe_client::wire::{ErasureList, ErasureRequest, ErasureView, OpenOrders};
+use scribe_client::wire::{
+    ErasureAction, ErasureList, ErasureRequest, ErasureState, ErasureView, OpenOrders,
+};
 
 use super::common::erasure::ages::{parse_age, show_age};
 use super::common::erasure::covers::{tell_entry, tell_keys, warn_of_hold, warn_of_later};
@@ -188,7 +190,9 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             }
             follow.prepare()?;
             // The node counts an erasure by itself.
-            let is_rule = |view: &ErasureView| view.state == "requested" && view.action != "erase";
+            let is_rule = |view: &ErasureView| {
+                view.state == ErasureState::Requested && view.action != ErasureAction::Erase
+            };
             if let Some(view) = client.erasure(index).await.ok().filter(is_rule) {
                 tell_entry(&client, "the request covers", &view).await;
             }
@@ -213,7 +217,10 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             order::cancel(&reference, &rule.dry, &rule.node).await
         }
         Verb::Cancel { index: Target::Entry(index), rule } => {
-            end_rule(&rule, index, "request that waits", |view| view.state == "requested").await?;
+            end_rule(&rule, index, "request that waits", |view| {
+                view.state == ErasureState::Requested
+            })
+            .await?;
             warn_of_other_requests(&rule.node.connect()?, index).await;
             Ok(())
         }
@@ -223,10 +230,13 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
 /// Names the requests in other transactions that may be of the same command as this entry.
 async fn warn_of_other_requests(client: &Client, index: u64) {
     // Only the message depends on these requests.
-    let Some(own) = client.erasure(index).await.ok().filter(|own| own.action == "erase") else {
+    let Some(own) =
+        client.erasure(index).await.ok().filter(|own| own.action == ErasureAction::Erase)
+    else {
         return;
     };
-    let mut others = list_from(client, Some("erase"), 0).await.unwrap_or_default().erasures;
+    let mut others =
+        list_from(client, Some(ErasureAction::Erase), 0).await.unwrap_or_default().erasures;
     let together = transaction_of(client, &own).await.unwrap_or_default();
     others.retain(|it| {
         it.reference == own.reference
@@ -310,7 +320,7 @@ async fn status(index: u64, follow: &FollowArgs, node: &NodeArgs) -> Result<(), 
             &format!(", as one of {together} requests that are confirmed or cancelled together");
     }
     node.output().print(text, &view)?;
-    if view.state == "requested" {
+    if view.state == ErasureState::Requested {
         tell_entry(&client, "the request covers", &view).await;
         warn_of_later(&client, &view).await;
         warn_of_hold(&client, index).await;

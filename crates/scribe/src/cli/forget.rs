@@ -10,7 +10,8 @@ use std::time::Duration;
 use scribe_client::Client;
 use scribe_client::order_file::{OrderVerifier, day_of};
 use scribe_client::wire::{
-    ForgetPlan, ForgetRequest, OrderFileRequest, OrderRequest, OrderStatus, RemainingValues,
+    ForgetPlan, ForgetRequest, OrderFileRequest, OrderRequest, OrderState, OrderStatus,
+    RemainingValues,
 };
 use scribe_proof::filter::Field;
 use scribe_proof::readable;
@@ -258,7 +259,8 @@ async fn finish(
 
 fn show_plan(request: &ForgetRequest, plan: &ForgetPlan) -> String {
     let mut lines = Vec::from_iter(
-        (plan.earlier.state != "none").then(|| format!("so far: {}", show_order(&plan.earlier))),
+        (plan.earlier.state != OrderState::None)
+            .then(|| format!("so far: {}", show_order(&plan.earlier))),
     );
     // The plan shows the time that an age has become.
     if let Some(search) = request.searches.first().filter(|it| it.from_ms.or(it.until_ms).is_some())
@@ -300,7 +302,7 @@ fn ask(reference: &str, is_guarded: bool) -> Result<(), Failure> {
 }
 
 fn waiting(OrderStatus { reference, state, newest, .. }: &OrderStatus) -> Failure {
-    if state == "requested" {
+    if *state == OrderState::Requested {
         return Failure::unexpected(format!("not done: the ledger has a guard, so order {reference} is awaiting confirmation"))
             .hint(format!("the approver runs `scribe erasure confirm {reference}`. Then rerun this command to write the file"))
             .maybe_hint(newest.map(|_| "--file-only writes the file of what is erased so far".to_owned()));

@@ -1,7 +1,7 @@
 //! `scribe hold`: legal holds, which forbid erasures.
 
 use scribe_client::erasure_list::{entries, is_open};
-use scribe_client::wire::ErasureRequest;
+use scribe_client::wire::{ErasureAction, ErasureRequest};
 
 use super::common::archived::expect_archived;
 use super::common::erasure::ages::parse_age;
@@ -113,10 +113,10 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             expect_archived(archived, "the hold")
         }
         Verb::End { index, rule } => {
-            end_rule(&rule, index, "hold", |view| view.action == "hold").await
+            end_rule(&rule, index, "hold", |view| view.action == ErasureAction::Hold).await
         }
         Verb::List { node } => {
-            let (mut holds, _) = entries(&node.connect()?, Some("hold")).await?;
+            let (mut holds, _) = entries(&node.connect()?, Some(ErasureAction::Hold)).await?;
             holds.retain(is_open);
             if holds.is_empty() {
                 say("there is no hold that you may see");

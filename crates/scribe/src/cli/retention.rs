@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use crate::node::erasing::pause::is_stop;
 use scribe_client::erasure_list::{entries, is_open};
-use scribe_client::wire::{ErasureOutcome, ErasureRequest, ErasureView};
+use scribe_client::wire::{ErasureAction, ErasureOutcome, ErasureRequest, ErasureView};
 use scribe_client::{Client, Keys};
 
 use super::args::read_key;
@@ -131,7 +131,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             Ok(())
         }
         Verb::End { index, rule } => {
-            end_rule(&rule, index, "retention rule", |view| view.action == "retain").await
+            end_rule(&rule, index, "retention rule", |view| view.action == ErasureAction::Retain)
+                .await
         }
         Verb::Run { yes: false, node, .. } => {
             dry_run(&node, ErasureRequest::run()).await?;
@@ -147,7 +148,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             warn_of_stops(&client).await;
             if outcome.entries.is_empty() {
                 // Also an erasure on another ground may have taken what is due.
-                let (rules, _) = entries(&client, Some("retain")).await?;
+                let (rules, _) = entries(&client, Some(ErasureAction::Retain)).await?;
                 let keys = |view: &ErasureView| view.keys().ok().flatten().unwrap_or_default();
                 let is_ruled =
                     |view: &ErasureView| rules.iter().any(|rule| keys(rule).overlaps(&keys(view)));
@@ -156,7 +157,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             follow.report(&client, node.output(), &outcome, "").await
         }
         Verb::List { node } => {
-            let (mut rules, problem) = entries(&node.connect()?, Some("retain")).await?;
+            let (mut rules, problem) =
+                entries(&node.connect()?, Some(ErasureAction::Retain)).await?;
             rules.retain(is_open);
             warn_of_stops(&node.connect()?).await;
             if rules.is_empty() {
@@ -181,7 +183,8 @@ async fn dry_run(node: &NodeArgs, request: ErasureRequest) -> Result<ErasureOutc
 /// Names the holds by which a way back has stopped rules.
 async fn warn_of_stops(client: &Client) {
     // Only the message depends on this request.
-    let holds = entries(client, Some("hold")).await.map(|(all, _)| all).unwrap_or_default();
+    let holds =
+        entries(client, Some(ErasureAction::Hold)).await.map(|(all, _)| all).unwrap_or_default();
     for hold in
         holds.iter().filter(|it| is_open(it) && it.reference.as_deref().is_some_and(is_stop))
     {

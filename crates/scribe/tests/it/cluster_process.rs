@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use futures::StreamExt as _;
 use rand::RngExt as _;
-use scribe_client::wire::{BulkLine, BulkReply};
+use scribe_client::wire::{BulkLine, BulkReply, MemberRole};
 use scribe_client::{Client, Wait};
 use scribe_scale::scaled;
 
@@ -378,7 +378,7 @@ async fn join_token_admits_one_node_until_it_expires() {
     eventually("the node that joined has become a voter", async || {
         let members = client.members().await.unwrap();
         let new = members.iter().find(|member| member.node_id > 3);
-        new.is_some_and(|member| member.role == "voter")
+        new.is_some_and(|member| member.role == MemberRole::Voter)
     })
     .await;
     let through = Client::builder(joined.url()).retry(patient());

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use futures::{StreamExt as _, stream};
-use scribe_client::wire::{BulkLine, BulkReply, CatchUp, Member as MemberInfo};
+use scribe_client::wire::{BulkLine, BulkReply, CatchUp, Member as MemberInfo, MemberRole};
 use scribe_client::{Client, Wait};
 use tempfile::TempDir;
 
@@ -205,7 +205,7 @@ async fn killed_node_continues_its_fetch_after_restart() {
     println!("after its restart {} bytes are left to fetch", after.total_bytes);
     eventually_within(PATIENCE, "the new node is a voter", async || {
         let about = cluster.about(leader, new).await;
-        about.is_some_and(|about| about.role == "voter")
+        about.is_some_and(|about| about.role == MemberRole::Voter)
     })
     .await;
     let url = cluster.members[&new].url.clone();
@@ -262,7 +262,7 @@ async fn check_removed_members(cluster: &mut Cluster, through: u64) {
     let members = cluster.client(through).members().await.unwrap();
     let voters: Vec<u64> = members
         .iter()
-        .filter(|member| member.role == "voter")
+        .filter(|member| member.role == MemberRole::Voter)
         .map(|member| member.node_id)
         .collect();
     let mut expected = vec![leader, through, by];

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
 
-use scribe_client::wire::Cluster;
+use scribe_client::wire::{Cluster, MemberRole};
 use scribe_client::{Client, RetryPolicy};
 use scribe_proof::hash::sha256;
 use scribe_proof::leaf::SystemKind;
@@ -263,7 +263,8 @@ impl Processes {
         let client = cluster.client(1);
         eventually("every node votes, and has announced its key", async || {
             let (members, ledger) = (client.members().await, client.ledger().await);
-            members.is_ok_and(|members| members.iter().all(|member| member.role == "voter"))
+            members
+                .is_ok_and(|members| members.iter().all(|member| member.role == MemberRole::Voter))
                 && ledger.is_ok_and(|ledger| ledger.verifier_keys.len() == 4)
         })
         .await;
@@ -315,7 +316,7 @@ impl Processes {
         let client = self.client(1);
         eventually("the new node is a voter", async || {
             let members = client.members().await.unwrap();
-            members.iter().filter(|member| member.role == "voter").count() == count
+            members.iter().filter(|member| member.role == MemberRole::Voter).count() == count
         })
         .await;
     }

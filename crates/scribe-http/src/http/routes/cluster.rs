@@ -9,8 +9,8 @@ use axum::extract::{Request, State};
 use http::StatusCode;
 use scribe_client::wire::{
     CatchUp, Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, Format, HexHash,
-    KeyRotated, Leader, LeaderRequest, LevelRequest, Member, MemberFormat, Members, ReplaceRequest,
-    SignersRequest,
+    KeyRotated, Leader, LeaderRequest, LevelRequest, Member, MemberFormat, MemberRole, Members,
+    ReplaceRequest, SignersRequest,
 };
 use scribe_proof::VerifierKey;
 use scribe_proof::signer_list::{SIGNER_LIST_LENGTH_MAX, SignerEntry, SignerList, SignerListError};
@@ -47,7 +47,7 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
         // A removed node knows only old states of the others, and must not give advice.
         members.retain(|member| member.node_id == node.node_id);
     }
-    let voters = members.iter().filter(|member| member.role == VOTER).count();
+    let voters = members.iter().filter(|member| member.role == MemberRole::Voter).count();
     let cluster = Cluster {
         // A node that is cut off remembers a leader that may be gone.
         leader: node
@@ -233,8 +233,6 @@ async fn parse_json<T: DeserializeOwned>(app: &App, request: Request) -> Result<
 
 const REMOVED: &str = "this node was removed from the cluster: ask another node for the cluster's state; stop this \
                        node and delete its directories";
-const VOTER: &str = "voter";
-const LEARNER: &str = "learner";
 
 /// All members, and the ids of the learners that want to become voters.
 fn members_of(app: &App, statuses: Vec<MemberStatus>) -> (Vec<Member>, Vec<u64>) {
@@ -271,10 +269,10 @@ fn members_of(app: &App, statuses: Vec<MemberStatus>) -> (Vec<Member>, Vec<u64>)
 
 fn member(status: MemberStatus, leaders_last: Option<u64>, time_ms: u64) -> Member {
     let MemberStatus { member, status } = status;
-    let role = if member.voter { VOTER } else { LEARNER };
+    let role = if member.voter { MemberRole::Voter } else { MemberRole::Learner };
     let mut answer = Member {
         node_id: member.node_id,
-        role: role.to_owned(),
+        role,
         raft_addr: member.address.raft_addr,
         http_addr: member.address.http_addr,
         reachable: false,
@@ -300,7 +298,7 @@ fn member(status: MemberStatus, leaders_last: Option<u64>, time_ms: u64) -> Memb
             // The answers differ in time: a member may have applied more than the leader had when it answered.
             answer.lag = leaders_last.map(|last| last.saturating_sub(applied));
             answer.last_applied = said.last_applied;
-            answer.state = Some(said.state);
+            answer.state = Some(said.state.as_str().into());
             answer.term = Some(said.term);
             answer.tree_size = Some(said.tree_size);
             answer.root = <[u8; 32]>::try_from(said.root.as_ref()).ok().map(HexHash);
@@ -330,7 +328,10 @@ fn is_empty(member: &Member) -> bool {
 
 /// Number of voters that answer, and have the ledger.
 fn answering(members: &[Member]) -> usize {
-    members.iter().filter(|one| one.role == VOTER && one.reachable && !is_empty(one)).count()
+    members
+        .iter()
+        .filter(|one| one.role == MemberRole::Voter && one.reachable && !is_empty(one))
+        .count()
 }
 
 fn warning(voters: usize, members: &[Member], waiting: &[u64]) -> Option<String> {
@@ -346,7 +347,9 @@ fn warning(voters: usize, members: &[Member], waiting: &[u64]) -> Option<String>
             "two voters tolerate no failure: while either is gone nothing can be written; add a third".to_owned(),
         );
     }
-    for empty in members.iter().filter(|member| member.role == VOTER && is_empty(member)) {
+    for empty in
+        members.iter().filter(|member| member.role == MemberRole::Voter && is_empty(member))
+    {
         warnings.push(format!(
             "node {} has no entry, and does not count: if that lasts, replace it (docs/cluster.md)",
             empty.node_id
@@ -381,7 +384,7 @@ mod tests {
     fn voter(node_id: u64, reachable: bool, tree_size: u64, root: u8) -> Member {
         Member {
             node_id,
-            role: VOTER.to_owned(),
+            role: MemberRole::Voter,
             raft_addr: String::new(),
             http_addr: String::new(),
             reachable,

@@ -6,8 +6,8 @@ use axum::Extension;
 use axum::extract::{Request, State};
 use http::StatusCode;
 use scribe_client::wire::{
-    ArchiveErasure, ErasureList, ErasureOutcome, ErasureRequest, ErasureView, HeldValues,
-    NodeErasure, Principal,
+    ArchiveErasure, ErasureAction, ErasureList, ErasureOutcome, ErasureRequest, ErasureState,
+    ErasureView, HeldValues, NodeErasure, Principal,
 };
 use scribe_proof::erasure::{Action, Erasure, Keys};
 use scribe_proof::index::LeafIndex;
@@ -31,7 +31,6 @@ use crate::node::{ErasureOrder, Order, Writer};
 const BODY_LENGTH_MAX: usize = 64 * 1_024;
 /// Entries that one page looks at. The node applies nothing meanwhile.
 const SCAN_MAX: usize = 10_000;
-const ACTIONS: [&str; 7] = ["erase", "hold", "retain", "guard", "end", "done", "allow"];
 
 /// Whether the caller may see an erasure entry, which may name keys.
 pub(super) fn sees(caller: &Caller, erasures: &Erasures, erasure: &Erasure) -> bool {
@@ -94,14 +93,14 @@ pub(super) fn view(erasures: &Erasures, logged: &Logged) -> ErasureView {
     let Logged { index, timestamp_ms, author, erasure, .. } = logged;
     let mut view = ErasureView::new(index.get(), *timestamp_ms, author, erasure);
     if let Some((stage, closed_by)) = erasures.state(*index) {
-        let name = match stage {
-            Stage::Requested => "requested",
-            Stage::Confirmed => "confirmed",
-            Stage::Ended => "ended",
-            Stage::InForce => "in_force",
-            Stage::Done => "done",
+        let state = match stage {
+            Stage::Requested => ErasureState::Requested,
+            Stage::Confirmed => ErasureState::Confirmed,
+            Stage::Ended => ErasureState::Ended,
+            Stage::InForce => ErasureState::InForce,
+            Stage::Done => ErasureState::Done,
         };
-        (view.state, view.closed_by) = (name.to_owned(), closed_by.map(LeafIndex::get));
+        (view.state, view.closed_by) = (state, closed_by.map(LeafIndex::get));
     }
     view
 }
@@ -199,9 +198,10 @@ pub(crate) async fn list(
 ) -> Reply {
     let query = Query::of(&request)?;
     let (from, limit) = (LeafIndex::new(query.number("from")?.unwrap_or(0)), query.limit()?);
-    let action = query.text("action")?;
-    if let Some(found) = action.filter(|action| !ACTIONS.contains(action)) {
-        let rule = format!("action must be one of {}, found {found:?}", ACTIONS.join(", "));
+    let action = query.text("action")?.map(ErasureAction::from);
+    if let Some(ErasureAction::Unknown(found)) = &action {
+        let all = Vec::from_iter(ErasureAction::KNOWN.iter().map(ErasureAction::as_str));
+        let rule = format!("action must be one of {}, found {found:?}", all.join(", "));
         return Err(ApiError::invalid_argument(rule));
     }
     let size = read_size(&app, None, query.consistency()?, request.headers()).await?;
@@ -214,7 +214,10 @@ pub(crate) async fn list(
                 page.next = Some(logged.index.get());
                 break;
             }
-            if action.is_none_or(|action| action == ErasureView::name_of(&logged.erasure.action)) {
+            if action
+                .as_ref()
+                .is_none_or(|action| *action == ErasureAction::from(&logged.erasure.action))
+            {
                 match sees(&caller, erasures, &logged.erasure)
                     && names_no_stranger(&caller, erasures, &logged.erasure)
                 {
@@ -262,7 +265,7 @@ pub(crate) async fn one(
     request: Request,
 ) -> Reply {
     let (mut view, erases) = find(&app, &caller, &request.map(drop)).await?;
-    if view.state == "requested" {
+    if view.state == ErasureState::Requested {
         let requests = app.node.components().erasing.requests_with(LeafIndex::new(view.index));
         let together = requests.map_or(0, |requests| requests.len());
         view.together = Some(together as u64);

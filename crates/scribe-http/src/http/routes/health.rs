@@ -63,7 +63,7 @@ fn health(app: &App, reason: Option<String>) -> Health {
         node_id: status.node_id,
         is_leader: status.is_leader,
         current_leader: status.current_leader,
-        state: status.state.to_owned(),
+        state: status.state.into(),
         last_log_index: status.last_log_index.map(|index| index.0),
         last_applied: status.last_applied.map(|index| index.0),
         current_term: status.current_term,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use prost::Message as _;
-use scribe_protocol::wire::{Abilities, MemberLink};
+use scribe_protocol::wire::{Abilities, MemberLink, RaftRole};
 use tokio::time::Instant;
 
 use super::caught_up::CATCH_UP_TIMEOUT;
@@ -169,7 +169,8 @@ fn dependable(
         let Ok(said) = &mut member.status else { continue };
         let links = unreachable.get(&id);
         let cut = links.into_iter().flatten().flatten().find(|id| caught_up.contains(id));
-        let leads = said.state == "leader" && caught_up.contains(&id);
+        let leads =
+            RaftRole::from(said.state.as_str()) == RaftRole::Leader && caught_up.contains(&id);
         // A follower still takes entries, but only until its reserve is used up.
         let full = said.disk_full.then(|| "its disk is nearly full".to_owned());
         let problem = if let Some(reason) = said.cannot_commit.clone().or(full) {

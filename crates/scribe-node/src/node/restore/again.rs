@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_protocol::wire::{ERASURE_INDEXES_MAX, ErasureRequest, ErasureView};
+use scribe_protocol::wire::{
+    ERASURE_INDEXES_MAX, ErasureAction, ErasureGround, ErasureRequest, ErasureState, ErasureView,
+};
 
 use super::owed::{LaterEntries, Numbered, Owed, is_guard};
 
@@ -73,10 +75,12 @@ impl Repetition {
     /// For a copy with these holds, rules, guards and ends, which shares `size` entries with the list's ledger.
     pub fn new(views: &[ErasureView], leaves: &[(LeafIndex, Bytes)], size: u64) -> Repetition {
         let own: Vec<_> = views.iter().filter_map(in_force).collect();
-        let is_own_end =
-            |by: u64| by >= size && views.iter().any(|it| it.index == by && it.action == "end");
-        let ended =
-            views.iter().filter(|it| it.action == "retain" && it.closed_by.is_some_and(is_own_end));
+        let is_own_end = |by: u64| {
+            by >= size && views.iter().any(|it| it.index == by && it.action == ErasureAction::End)
+        };
+        let ended = views.iter().filter(|it| {
+            it.action == ErasureAction::Retain && it.closed_by.is_some_and(is_own_end)
+        });
         let given_up = ended.filter_map(|rule| rule.keys().ok().flatten()).collect();
         let later = LaterEntries::listed(leaves, TreeSize::new(size)).without_rules_of(given_up);
         Repetition { owed: later.owed(&own), own }
@@ -132,7 +136,7 @@ pub fn add_erasure(
     deletes: Option<bool>,
 ) -> bool {
     let Action::Erase { ground, below, only_last } = erasure.action else { return false };
-    request.ground = Some(Ground::Again.name().to_owned());
+    request.ground = Some(ErasureGround::Again);
     request.reference.get_or_insert_with(|| erasure.reference.clone());
     // The copy has an earlier erasure already, with its tombstones or on purpose without them.
     let keeps =
@@ -172,17 +176,17 @@ fn overlaps(request: &ErasureRequest, hold: &Erasure) -> bool {
 
 fn in_force(view: &ErasureView) -> Option<Numbered> {
     let age_ms = view.age_ms.unwrap_or(0);
-    let action = match view.action.as_str() {
-        "hold" => Action::Hold { age_ms },
-        "retain" => Action::Retain { age_ms },
-        "guard" => {
+    let action = match view.action {
+        ErasureAction::Hold => Action::Hold { age_ms },
+        ErasureAction::Retain => Action::Retain { age_ms },
+        ErasureAction::Guard => {
             Action::Guard { delay_ms: age_ms, second_author: view.second_author == Some(true) }
         }
         _ => return None,
     };
     let mut entry = Erasure::new(action, view.keys().ok().flatten().unwrap_or_default());
     entry.reference = view.reference.clone().unwrap_or_default();
-    (view.state == "in_force").then_some((LeafIndex::new(view.index), entry))
+    (view.state == ErasureState::InForce).then_some((LeafIndex::new(view.index), entry))
 }
 
 /// The request for a hold, a rule of retention or an end.

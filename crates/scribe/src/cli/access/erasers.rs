@@ -1,7 +1,7 @@
 //! The permission to erase. It is an erasure entry, and no part of the principal's own entry.
 
 use scribe_client::erasure_list::entries;
-use scribe_client::wire::{ErasureRequest, ErasureView};
+use scribe_client::wire::{ErasureAction, ErasureRequest, ErasureState, ErasureView};
 use scribe_client::{Client, Keys};
 
 use crate::access::reach::keys_of;
@@ -13,8 +13,8 @@ pub(super) struct Erasers(Vec<ErasureView>);
 
 impl Erasers {
     pub(super) async fn read(client: &Client) -> Result<Erasers, Failure> {
-        let (all, _) = entries(client, Some("allow")).await?;
-        Ok(Erasers(all.into_iter().filter(|one| one.state == "in_force").collect()))
+        let (all, _) = entries(client, Some(ErasureAction::Allow)).await?;
+        Ok(Erasers(all.into_iter().filter(|one| one.state == ErasureState::InForce).collect()))
     }
 
     /// The permissions of a principal, each with the index of its entry.

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use indicatif::{HumanBytes, ProgressBar};
 use scribe_client::client::Wait;
 use scribe_client::erasure_list::entries;
+use scribe_client::wire::{ErasureAction, ErasureState};
 use scribe_client::{Client, ErrorCode, Keys};
 use scribe_events::input::InputFormat;
 use scribe_ship::sources::check::CheckReport;
@@ -338,7 +339,7 @@ async fn retention_over(
     prefix: &str,
 ) -> Result<Option<String>, scribe_client::Error> {
     let own = Keys::prefix(prefix.as_bytes());
-    let in_force = async |action: &str| {
+    let in_force = async |action: ErasureAction| {
         let rules = match entries(client, Some(action)).await {
             // A node of a release without erasures has no such route, and no rules.
             Err(error) if error.problem().is_some_and(|problem| problem.status == 404) => {
@@ -346,15 +347,15 @@ async fn retention_over(
             }
             listed => listed?.0,
         };
-        let rules = rules.into_iter().filter(|rule| rule.state == "in_force");
+        let rules = rules.into_iter().filter(|rule| rule.state == ErasureState::InForce);
         let with_keys = rules.filter_map(|rule| Some((rule.keys().ok()??, rule)));
         Ok::<_, scribe_client::Error>(with_keys.collect::<Vec<_>>())
     };
-    let rules = in_force("retain").await?;
+    let rules = in_force(ErasureAction::Retain).await?;
     let Some((_, rule)) = rules.iter().find(|(keys, _)| keys.overlaps(&own)) else {
         return Ok(None);
     };
-    let holds = in_force("hold").await?;
+    let holds = in_force(ErasureAction::Hold).await?;
     let is_held = holds.iter().any(|(keys, hold)| hold.age_ms.is_none() && keys.contains(&own));
     Ok((!is_held).then(|| in_words(rule)))
 }

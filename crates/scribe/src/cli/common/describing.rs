@@ -5,6 +5,7 @@ use scribe_client::description_list::{
 };
 use scribe_client::erasure_list::{entries, is_open, overlaps};
 use scribe_client::metric_values::column_evicted_bytes;
+use scribe_client::wire::ErasureAction;
 use scribe_client::{Client, Keys};
 use scribe_proof::description::LIST_KEY;
 
@@ -76,8 +77,8 @@ async fn warn_of_retention(client: &Client) {
         all.retain(|rule| is_open(rule) && overlaps(rule, &Keys::one(LIST_KEY.as_bytes())));
         Some(all)
     };
-    if covering("retain").await.is_some_and(|rules| !rules.is_empty())
-        && !covering("hold")
+    if covering(ErasureAction::Retain).await.is_some_and(|rules| !rules.is_empty())
+        && !covering(ErasureAction::Hold)
             .await
             .is_some_and(|holds| holds.iter().any(|hold| hold.age_ms.is_none()))
     {

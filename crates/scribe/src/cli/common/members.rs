@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use scribe_client::wire::{Cluster, Format, Member, MemberLink};
+use scribe_client::wire::{Cluster, Format, Member, MemberLink, MemberRole, RaftRole};
 
 const CLOCK_DIFFERS_MS: i64 = 10_000;
 const ROOT_DIGITS: usize = 16;
 
 /// Why no write is possible, if so.
 pub(crate) fn unserved(cluster: &Cluster) -> Option<String> {
-    let voters = || cluster.members.iter().filter(|member| member.role == "voter");
+    let voters = || cluster.members.iter().filter(|member| member.role == MemberRole::Voter);
     let (all, up) = (voters().count(), voters().filter(|member| member.reachable).count());
     if all == 0 {
         return Some("this node knows of no voter".to_owned());
@@ -30,7 +30,7 @@ pub(crate) fn unserved(cluster: &Cluster) -> Option<String> {
     // A node that was removed lists only itself, and an older copy follows no leader even if it sees one.
     let is_apart = match (&cluster.members[..], cluster.leader) {
         ([only], Some(leader)) => leader != only.node_id,
-        (members, None) => members.iter().any(|member| member.state.as_deref() == Some("leader")),
+        (members, None) => members.iter().any(|member| member.state == Some(RaftRole::Leader)),
         _ => false,
     };
     if is_apart && let Some(reason) = &cluster.node.reason {
@@ -166,8 +166,8 @@ fn row(member: &Member) -> [String; 10] {
     let root = root.map_or_else(|| "-".to_owned(), |root| root.chars().take(ROOT_DIGITS).collect());
     [
         member.node_id.to_string(),
-        member.role.clone(),
-        member.state.clone().unwrap_or_else(|| "-".to_owned()),
+        member.role.to_string(),
+        member.state.as_ref().map_or("-", RaftRole::as_str).to_owned(),
         number(member.term),
         number(member.last_applied),
         number(member.lag),
@@ -261,7 +261,7 @@ mod tests {
                 node_id: 1,
                 is_leader: false,
                 current_leader: None,
-                state: "follower".to_owned(),
+                state: RaftRole::Follower,
                 last_log_index: None,
                 last_applied: None,
                 current_term: 3,
@@ -285,7 +285,7 @@ mod tests {
     #[test]
     fn node_that_follows_no_leader_does_not_speak_for_the_cluster() {
         let mut seen = cluster(vec![member(1, Some(12), None), member(2, Some(12), None)]);
-        seen.members[1].state = Some("leader".to_owned());
+        seen.members[1].state = Some(RaftRole::Leader);
         (seen.leader, seen.node.reason) = (None, Some("an older copy".to_owned()));
         assert_eq!(unserved(&seen).unwrap(), "nothing can be written at this node: an older copy");
     }

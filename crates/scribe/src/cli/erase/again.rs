@@ -5,7 +5,7 @@ mod rules;
 use std::ops::Range;
 use std::path::Path;
 
-use scribe_client::wire::{At, ErasureOutcome, ErasureRequest};
+use scribe_client::wire::{At, ErasureGround, ErasureOutcome, ErasureRequest};
 use scribe_client::{Client, ErrorCode};
 use scribe_proof::erasure::{Action, Erasure, Ground};
 use scribe_proof::{Leaf, LeafIndex};
@@ -101,7 +101,7 @@ async fn behind(client: &Client, erasure: &Erasure, entries: Range<u64>) -> u64 
     let values = async |below, index| {
         let mut request = ErasureRequest::erase(&erasure.keys);
         (request.below, request.index, request.except_held) = (Some(below), index, true);
-        request.ground = Some(Ground::Again.name().to_owned());
+        request.ground = Some(ErasureGround::Again);
         count(client, &request).await.map_or(0, |found| found.values)
     };
     match erasure.action {

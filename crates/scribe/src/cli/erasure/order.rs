@@ -1,6 +1,6 @@
 //! `status`, `confirm` and `cancel` with a reference, which names all transactions of an order.
 
-use scribe_client::wire::{OrderRequest, OrderStatus};
+use scribe_client::wire::{OrderRequest, OrderState, OrderStatus};
 use scribe_client::{Client, ErrorCode};
 
 use crate::cli::common::erasure::erasing::{FollowArgs, show_progress};
@@ -20,7 +20,7 @@ async fn find(client: &Client, reference: &str) -> Result<OrderStatus, Failure> 
 
 /// Whether cancelling the order would give up values that holds have kept.
 fn has_record(status: &OrderStatus) -> bool {
-    status.state == "open" || status.held_values + status.released_values > 0
+    status.state == OrderState::Open || status.held_values + status.released_values > 0
 }
 
 /// Prints the status of an order. Fails if none of its requests waits, unless it passes the test.
@@ -65,11 +65,11 @@ async fn report(
         status = find(client, &status.reference).await?;
     }
     node.output().print(show_order(&status), &status)?;
-    match (status.state.as_str(), status.newest) {
-        ("requested", _) => {
+    match (&status.state, status.newest) {
+        (OrderState::Requested, _) => {
             say(format_args!("hint: `{}` confirms exactly this", confirm_command(&status)))
         }
-        ("in_force", Some(newest)) => {
+        (OrderState::InForce, Some(newest)) => {
             say(show_progress(client, &client.erasure(newest).await?).await?)
         }
         _ => {}
@@ -78,8 +78,8 @@ async fn report(
 }
 
 fn expect_whole(status: &OrderStatus) -> Result<(), Failure> {
-    match status.state.as_str() {
-        "in_force" | "done" => Ok(()),
+    match &status.state {
+        OrderState::InForce | OrderState::Done => Ok(()),
         state => Err(Failure::unexpected(format!(
             "order {} is not done: its state is `{state}`",
             status.reference

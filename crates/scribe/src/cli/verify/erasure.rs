@@ -6,9 +6,9 @@ use std::path::Path;
 use scribe_client::IncludedErasure;
 use scribe_client::erasure_list::erases;
 use scribe_client::order_file::{LINE_LENGTH_MAX, format_of};
-use scribe_client::wire::ErasureView;
+use scribe_client::wire::{ArchiveOutcome, ErasureGround, ErasureState, ErasureView};
 use scribe_convert::input::Text;
-use scribe_proof::erasure::{ErasureError, Ground};
+use scribe_proof::erasure::ErasureError;
 use scribe_proof::policy::Trust;
 use scribe_proof::{Entry, Included, Receipt, SystemKind};
 
@@ -44,7 +44,7 @@ pub(super) fn verify(
         })?;
         let view = view(&covering);
         let (by, reason, author) = (view.index, show_reason(&view), author(&view));
-        let statement = match view.ground.as_deref() == Some(Ground::Lost.name()) {
+        let statement = match view.ground == Some(ErasureGround::Lost) {
             true => format!(
                 "the value of entry {index} is lost, and no one ordered its erasure: {author} recorded that in entry {by}{reason}"
             ),
@@ -78,10 +78,10 @@ pub(super) fn verify(
             })?;
             let done = self::view(&done);
             statement += "; the ledger reported it done";
-            if done.in_archive.as_deref() == Some("may_keep_versions") {
+            if done.in_archive == Some(ArchiveOutcome::MayKeepVersions) {
                 statement += ", but the archive's store may keep older versions";
             }
-            (view.state, view.closed_by) = ("done".to_owned(), Some(done.index));
+            (view.state, view.closed_by) = (ErasureState::Done, Some(done.index));
             view.in_archive = done.in_archive;
         }
         None if erasure.erasure.erases() => statement += "; whether it is done was not checked",
@@ -158,14 +158,14 @@ pub(super) fn verify_list(
                 path.display()
             ))
         })?);
-        done = match report.in_archive.as_deref() {
-            Some("may_keep_versions") => {
+        done = match report.in_archive {
+            Some(ArchiveOutcome::MayKeepVersions) => {
                 "the ledger reported the erasures done, but the archive's store may keep older versions"
             }
             _ => "the ledger reported the erasures done",
         };
         for view in views.iter_mut().filter(|view| erases(view)) {
-            (view.state, view.closed_by) = ("done".to_owned(), Some(report.index));
+            (view.state, view.closed_by) = (ErasureState::Done, Some(report.index));
             view.in_archive.clone_from(&report.in_archive);
         }
     }
@@ -173,7 +173,7 @@ pub(super) fn verify_list(
     let mut text =
         format!("valid: {receipts}; {done}. A list does not prove that there are no others");
     for view in &views {
-        let says = if view.state == "requested" { "only requests" } else { "says" };
+        let says = if view.state == ErasureState::Requested { "only requests" } else { "says" };
         text += &format!("\nentry {}, by {}, {says}: {}", view.index, author(view), in_words(view));
     }
     output.print(text, &serde_json::json!({"valid": true, "erasures": views}))

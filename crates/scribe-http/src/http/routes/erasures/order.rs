@@ -1,6 +1,6 @@
 //! Reads the body of `POST /v1/erasures`. A field that is ignored could widen an erasure, so each one is used or refused.
 
-use scribe_client::wire::{ERASURE_INDEXES_MAX, ErasureRequest};
+use scribe_client::wire::{ERASURE_INDEXES_MAX, ErasureGround, ErasureRequest, RequestAction};
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 
@@ -8,9 +8,9 @@ use crate::http::reply::error::ApiError;
 use crate::node::Order;
 
 /// Each action, and the fields that it takes besides `reference` and `dry_run`.
-const FIELDS: [(&str, &[&str]); 8] = [
+const FIELDS: [(RequestAction, &[&str]); 8] = [
     (
-        "erase",
+        RequestAction::Erase,
         &[
             "keys",
             "index",
@@ -23,19 +23,19 @@ const FIELDS: [(&str, &[&str]); 8] = [
             "all_versions",
         ],
     ),
-    ("hold", &["keys", "age_ms"]),
-    ("retain", &["keys", "age_ms"]),
-    ("guard", &["age_ms", "second_author"]),
-    ("allow", &["keys", "principal"]),
-    ("end", &["basis"]),
-    ("confirm", &["basis", "tombstones"]),
-    ("run", &[]),
+    (RequestAction::Hold, &["keys", "age_ms"]),
+    (RequestAction::Retain, &["keys", "age_ms"]),
+    (RequestAction::Guard, &["age_ms", "second_author"]),
+    (RequestAction::Allow, &["keys", "principal"]),
+    (RequestAction::End, &["basis"]),
+    (RequestAction::Confirm, &["basis", "tombstones"]),
+    (RequestAction::Run, &[]),
 ];
 
 /// # Errors
 /// 400, with the rule that the request breaks.
 pub(super) fn of(asked: &ErasureRequest) -> Result<Order, ApiError> {
-    let action = asked.action.as_str();
+    let action = &asked.action;
     let keys = asked.keys().map_err(ApiError::invalid_argument)?;
     check_fields(asked, keys.is_some())?;
     let missing = |name| ApiError::invalid_argument(format!("the action {action} needs {name}"));
@@ -44,26 +44,27 @@ pub(super) fn of(asked: &ErasureRequest) -> Result<Order, ApiError> {
     let basis = asked.basis.map(LeafIndex::new).ok_or_else(|| missing("`basis`"));
     let tombstones = asked.tombstones.unwrap_or(true);
     let order = match action {
-        "erase" => Order::Erase {
+        RequestAction::Erase => Order::Erase {
             keys: keys?,
             indexes: indexes(asked)?,
-            ground: ground(asked.ground.as_deref())?,
+            ground: ground(asked.ground.as_ref())?,
             below: asked.below.map(TreeSize::new),
             tombstones,
         },
-        "hold" => Order::Rule(Action::Hold { age_ms: age_ms.unwrap_or(0) }, keys?),
-        "retain" => Order::Rule(Action::Retain { age_ms: age_ms? }, keys?),
-        "guard" => {
+        RequestAction::Hold => Order::Rule(Action::Hold { age_ms: age_ms.unwrap_or(0) }, keys?),
+        RequestAction::Retain => Order::Rule(Action::Retain { age_ms: age_ms? }, keys?),
+        RequestAction::Guard => {
             let second_author = asked.second_author.unwrap_or(false);
             Order::Rule(Action::Guard { delay_ms: age_ms?, second_author }, Keys::default())
         }
-        "allow" => {
+        RequestAction::Allow => {
             let principal = asked.principal.ok_or_else(|| missing("`principal`"))?;
             Order::Rule(Action::Allow { principal }, keys?)
         }
-        "end" => Order::End(basis?),
-        "confirm" => Order::Confirm { request: basis?, tombstones },
-        _ => Order::RunRetention,
+        RequestAction::End => Order::End(basis?),
+        RequestAction::Confirm => Order::Confirm { request: basis?, tombstones },
+        RequestAction::Run => Order::RunRetention,
+        _ => return Err(unknown(action)),
     };
     if asked.prefix.is_some() || asked.prefix_base64.is_some() {
         order.expect_whole_prefix()?;
@@ -72,14 +73,15 @@ pub(super) fn of(asked: &ErasureRequest) -> Result<Order, ApiError> {
     Ok(order)
 }
 
+fn unknown(action: &RequestAction) -> ApiError {
+    let all = Vec::from_iter(RequestAction::KNOWN.iter().map(RequestAction::as_str)).join(", ");
+    ApiError::invalid_argument(format!("action must be one of {all}, found {:?}", action.as_str()))
+}
+
 fn check_fields(asked: &ErasureRequest, has_keys: bool) -> Result<(), ApiError> {
     let action = &asked.action;
-    let Some((_, allowed)) = FIELDS.iter().find(|(name, _)| name == action) else {
-        let all = FIELDS.map(|(name, _)| name).join(", ");
-        return Err(ApiError::invalid_argument(format!(
-            "action must be one of {all}, found {action:?}"
-        )));
-    };
+    let (_, allowed) =
+        FIELDS.into_iter().find(|(name, _)| name == action).ok_or_else(|| unknown(action))?;
     let given = [
         ("keys", has_keys),
         ("index", asked.index.is_some()),
@@ -148,13 +150,14 @@ fn indexes(asked: &ErasureRequest) -> Result<Option<Vec<LeafIndex>>, ApiError> {
     Ok(Some(indexes.iter().copied().map(LeafIndex::new).collect()))
 }
 
-fn ground(name: Option<&str>) -> Result<Ground, ApiError> {
-    let Some(name) = name else { return Ok(Ground::Request) };
+fn ground(asked: Option<&ErasureGround>) -> Result<Ground, ApiError> {
+    let Some(asked) = asked else { return Ok(Ground::Request) };
     // Only the ledger erases on the ground of retention.
     let mut grounds = Ground::ALL.iter().copied().filter(|ground| *ground != Ground::Retention);
-    grounds.find(|ground| ground.name() == name).ok_or_else(|| {
+    grounds.find(|ground| ErasureGround::from(*ground) == *asked).ok_or_else(|| {
         ApiError::invalid_argument(format!(
-            "ground must be request, mistake, lost or again, found {name:?}"
+            "ground must be request, mistake, lost or again, found {:?}",
+            asked.as_str()
         ))
     })
 }

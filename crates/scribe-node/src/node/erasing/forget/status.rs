@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use scribe_proof::erasure::{Action, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_protocol::order_file::add_place;
-use scribe_protocol::wire::{OrderStatus, WaitingRequests};
+use scribe_protocol::wire::{OrderState, OrderStatus, WaitingRequests};
 
 use super::caller::{OrderCaller, Visibility};
 use super::held::{RecordState, StoredRecord, count_held, has_lapsed, lasting_holds, sees_pending};
@@ -196,15 +196,17 @@ pub(super) fn status_of(
     let is_only_recorded =
         status.newest.is_none() && status.held_values + status.released_values > 0;
     let states = [
-        (!status.waiting.is_empty() && guard.is_some(), "requested"),
-        (!status.waiting.is_empty(), "unfinished"),
-        (is_open, "open"),
-        (status.cancelled_values > 0 && newest_end > newest_plan, "cancelled"),
-        (is_done || is_only_recorded, "done"),
-        (status.newest.is_some(), "in_force"),
+        (!status.waiting.is_empty() && guard.is_some(), OrderState::Requested),
+        (!status.waiting.is_empty(), OrderState::Unfinished),
+        (is_open, OrderState::Open),
+        (status.cancelled_values > 0 && newest_end > newest_plan, OrderState::Cancelled),
+        (is_done || is_only_recorded, OrderState::Done),
+        (status.newest.is_some(), OrderState::InForce),
     ];
-    status.state =
-        states.iter().find(|(applies, _)| *applies).map_or("none", |(_, name)| name).to_owned();
+    status.state = states
+        .into_iter()
+        .find(|(applies, _)| *applies)
+        .map_or(OrderState::None, |(_, state)| state);
     Ok(status)
 }
 

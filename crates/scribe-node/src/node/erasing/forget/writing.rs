@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use scribe_proof::erasure::{Erasure, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_protocol::wire::{
-    ERASURE_INDEXES_MAX, ORDER_ENTRIES_MAX, OrderPart, OrderRequest, OrderStatus,
+    ERASURE_INDEXES_MAX, ORDER_ENTRIES_MAX, OrderAction, OrderPart, OrderRequest, OrderStatus,
 };
 
 use super::caller::OrderCaller;
@@ -61,7 +61,7 @@ impl Erasing {
             };
             // A task of its own continues if the caller stops waiting.
             let running = spawn(async move {
-                let status = run.act(&action, parts, below.map(TreeSize::new)).await;
+                let status = run.act(action, parts, below.map(TreeSize::new)).await;
                 status.map_err(|cause| OrderFailure { cause, has_written: run.has_written })
             });
             running.await.unwrap_or_else(|error| {
@@ -77,17 +77,17 @@ impl Erasing {
 impl OrderRun {
     async fn act(
         &mut self,
-        action: &str,
+        action: OrderAction,
         parts: Vec<OrderPart>,
         below: Option<TreeSize>,
     ) -> Result<OrderStatus, OrderError> {
         let erasing = self.erasing.clone();
         let _turn = erasing.state.ordering.lock().await;
         let size = erasing.begin(&self.reference).await?;
-        match (action, below.filter(|_| parts.is_empty())) {
-            ("erase", _) if below.is_none() => self.erase(parts, size).await?,
-            ("confirm", Some(below)) => self.confirm(below).await?,
-            ("cancel", Some(below)) => self.cancel(below).await?,
+        match (&action, below.filter(|_| parts.is_empty())) {
+            (OrderAction::Erase, _) if below.is_none() => self.erase(parts, size).await?,
+            (OrderAction::Confirm, Some(below)) => self.confirm(below).await?,
+            (OrderAction::Cancel, Some(below)) => self.cancel(below).await?,
             _ => {
                 return Err(invalid(
                     "an order has the action erase with `parts`, or confirm or cancel with `below`",
@@ -96,7 +96,7 @@ impl OrderRun {
             }
         }
         let status = erasing.order_status(&self.reference, &self.caller).await?;
-        if action != "erase" && status.began_ms.is_none() {
+        if action != OrderAction::Erase && status.began_ms.is_none() {
             return Err(invalid(
                 format!("there is no order {} that you may see", self.reference),
                 None,

@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 
 use scribe_client::erasure_list::transaction_of;
-use scribe_client::wire::{ErasureOutcome, ErasureRequest, ErasureView};
+use scribe_client::wire::{
+    ErasureAction, ErasureOutcome, ErasureRequest, ErasureState, ErasureView,
+};
 use scribe_client::{Client, ErrorCode, Keys};
 use scribe_ship::sources;
 
@@ -44,7 +46,7 @@ pub(crate) fn tell(lead: &str, outcome: &ErasureOutcome) {
 
 /// Says what an entry that waits or is in force covers. Only who may end it can ask.
 pub(crate) async fn tell_entry(client: &Client, lead: &str, view: &ErasureView) {
-    if view.action == "guard" {
+    if view.action == ErasureAction::Guard {
         return;
     }
     match count(client, &ErasureRequest::end(view.index)).await {
@@ -58,7 +60,7 @@ pub(crate) async fn tell_entry(client: &Client, lead: &str, view: &ErasureView) 
 
 /// Says what a requested or confirmed erasure leaves out because it came after the request.
 pub(crate) async fn warn_of_later(client: &Client, view: &ErasureView) {
-    if view.action != "erase" {
+    if view.action != ErasureAction::Erase {
         return;
     }
     // Only the messages depend on these requests.
@@ -99,7 +101,7 @@ pub(crate) async fn warn_of_later(client: &Client, view: &ErasureView) {
             "note: a request does not record a search. If a search chose its versions, later results stay: repeat that search after the confirmation",
         );
     }
-    if view.state == "requested" {
+    if view.state == ErasureState::Requested {
         say(match parts.iter().any(|part| part.only_index.is_some()) {
             true => "its confirmation deletes no key",
             false => {

@@ -7,7 +7,9 @@ use std::time::{Duration, Instant};
 use scribe_client::Client;
 use scribe_client::erasure_list::deleted::DeletionCheck;
 use scribe_client::erasure_list::{entries, erases, order_of, overlaps};
-use scribe_client::wire::{ErasureOutcome, ErasureRequest, ErasureView};
+use scribe_client::wire::{
+    ArchiveOutcome, ErasureAction, ErasureOutcome, ErasureRequest, ErasureView,
+};
 use scribe_proof::Receipt;
 use serde::{Deserialize, Serialize};
 
@@ -117,9 +119,9 @@ impl FollowArgs {
         let view = client.erasure(*last).await;
         let view =
             view.map_err(|error| Failure::from(error).after(format!("entry {last} is in force")))?;
-        if view.action != "erase" {
+        if view.action != ErasureAction::Erase {
             tell(format!("entry {last} is in force: {}", in_words(&view)))?;
-            return if view.action == "retain" {
+            return if view.action == ErasureAction::Retain {
                 self.follow_rule(client, &view).await
             } else {
                 Ok(())
@@ -162,7 +164,7 @@ impl FollowArgs {
         let due = ErasureRequest::retain(&keys, rule.age_ms.unwrap_or_default()).with_range();
         loop {
             let values = count(client, &due).await?.values;
-            let (mut erasures, problem) = entries(client, Some("erase")).await?;
+            let (mut erasures, problem) = entries(client, Some(ErasureAction::Erase)).await?;
             erasures.retain(|view| view.basis == Some(rule.index));
             let indexes: Vec<_> = erasures.iter().map(|view| view.index).collect();
             if let Some(last) = indexes.last() {
@@ -234,7 +236,7 @@ impl FollowArgs {
         client: &Client,
         is_such: impl Fn(&ErasureView) -> bool,
     ) -> Result<(), Failure> {
-        let mut earlier = match entries(client, Some("erase")).await {
+        let mut earlier = match entries(client, Some(ErasureAction::Erase)).await {
             Err(_) if !self.is_given() => return Ok(()),
             listed => listed?.0,
         };
@@ -295,7 +297,9 @@ impl FollowArgs {
         let Some(directory) = &self.out_dir else { return Ok(()) };
         let text = read_list(&directory.join("done.proof")).unwrap_or_default();
         let kept = Receipt::parse(&text).map_or(0, |receipt| receipt.index.get());
-        if kept > done && client.erasure(kept).await.is_ok_and(|view| view.action == "done") {
+        if kept > done
+            && client.erasure(kept).await.is_ok_and(|view| view.action == ErasureAction::Done)
+        {
             done = kept;
         }
         self.keep_one(client, "done.proof", done).await
@@ -408,9 +412,9 @@ pub(crate) async fn show_progress(client: &Client, view: &ErasureView) -> Result
     let Some(done) = view.closed_by else {
         return Ok(format!("not done: it waits for {}", holders(view)));
     };
-    let archive = match client.erasure(done).await?.in_archive.as_deref() {
-        Some("none") => "",
-        Some("replaced") => " and the archive",
+    let archive = match client.erasure(done).await?.in_archive {
+        Some(ArchiveOutcome::NoArchive) => "",
+        Some(ArchiveOutcome::Replaced) => " and the archive",
         _ => " and the archive, whose store may keep older versions of its objects",
     };
     Ok(format!("done at {done}: gone from {}{archive}", nodes(view)))

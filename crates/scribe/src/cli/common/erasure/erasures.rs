@@ -3,7 +3,9 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use scribe_client::wire::{ErasureOutcome, ErasureRequest, ErasureView};
+use scribe_client::wire::{
+    ArchiveOutcome, ErasureAction, ErasureGround, ErasureOutcome, ErasureRequest, ErasureView,
+};
 use scribe_client::{Client, Error, Keys};
 
 use super::ages::show_age;
@@ -154,13 +156,14 @@ pub(crate) fn author(view: &ErasureView) -> String {
 }
 
 pub(crate) fn show_state(view: &ErasureView) -> String {
-    let state = view.state.replace('_', " ");
+    let state = view.state.as_str().replace('_', " ");
     view.closed_by.map_or_else(|| state.clone(), |index| format!("{state} at {index}"))
 }
 
 /// Ground and reference in brackets, after a space; nothing without both.
 pub(crate) fn show_reason(view: &ErasureView) -> String {
-    let parts: Vec<&str> = view.ground.iter().chain(&view.reference).map(String::as_str).collect();
+    let ground = view.ground.iter().map(ErasureGround::as_str);
+    let parts: Vec<&str> = ground.chain(view.reference.as_deref()).collect();
     if parts.is_empty() { String::new() } else { format!(" ({})", parts.join(", ")) }
 }
 
@@ -168,27 +171,29 @@ pub(crate) fn show_reason(view: &ErasureView) -> String {
 pub(crate) fn in_words(view: &ErasureView) -> String {
     let keys = view.keys().ok().flatten().unwrap_or_default();
     let (age, below) = (show_age(view.age_ms.unwrap_or(0)), view.below.unwrap_or(0));
-    let says = match (view.action.as_str(), view.only_index, view.age_ms) {
-        ("erase", Some(index), _) => format!("erase entry {index} of {keys}"),
-        ("erase", None, _) => format!("erase {keys} in the first {below} entries"),
-        ("hold", _, None) => format!("hold {keys}"),
-        ("hold", ..) => format!("hold {keys} while younger than {age}"),
-        ("retain", ..) => format!("erase {keys} after {age}"),
-        ("guard", _, age_ms) => match (age_ms.unwrap_or(0), view.second_author == Some(true)) {
-            (0, false) => "no guard".to_owned(),
-            (_, false) => format!("guard with a delay of {age}"),
-            (_, true) => format!("guard with a delay of {age} and a second author"),
-        },
-        ("end", ..) => format!("end entry {}", view.ends.unwrap_or(0)),
-        ("done", ..) => format!(
+    let says = match (&view.action, view.only_index, view.age_ms) {
+        (ErasureAction::Erase, Some(index), _) => format!("erase entry {index} of {keys}"),
+        (ErasureAction::Erase, None, _) => format!("erase {keys} in the first {below} entries"),
+        (ErasureAction::Hold, _, None) => format!("hold {keys}"),
+        (ErasureAction::Hold, ..) => format!("hold {keys} while younger than {age}"),
+        (ErasureAction::Retain, ..) => format!("erase {keys} after {age}"),
+        (ErasureAction::Guard, _, age_ms) => {
+            match (age_ms.unwrap_or(0), view.second_author == Some(true)) {
+                (0, false) => "no guard".to_owned(),
+                (_, false) => format!("guard with a delay of {age}"),
+                (_, true) => format!("guard with a delay of {age} and a second author"),
+            }
+        }
+        (ErasureAction::End, ..) => format!("end entry {}", view.ends.unwrap_or(0)),
+        (ErasureAction::Done, ..) => format!(
             "the erasures in the first {below} entries are carried out{}",
-            match view.in_archive.as_deref() {
-                Some("none") => "",
-                Some("replaced") => ", also in the archive",
+            match view.in_archive {
+                Some(ArchiveOutcome::NoArchive) => "",
+                Some(ArchiveOutcome::Replaced) => ", also in the archive",
                 _ => ", also in the archive, whose store may keep older versions",
             }
         ),
-        ("allow", ..) => format!("p{} may erase {keys}", view.principal.unwrap_or(0)),
+        (ErasureAction::Allow, ..) => format!("p{} may erase {keys}", view.principal.unwrap_or(0)),
         (other, ..) => format!("{other}, which this version does not know"),
     };
     says + &show_reason(view)

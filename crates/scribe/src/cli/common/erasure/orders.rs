@@ -6,7 +6,10 @@ use parking_lot::Mutex;
 use scribe_client::Error;
 use scribe_client::erasure_list::are_together;
 use scribe_client::order_file::day_of;
-use scribe_client::wire::{ErasureOutcome, ErasureView, OrderStatus, QueryProgress};
+use scribe_client::wire::{
+    ErasureGround, ErasureOutcome, ErasureState, ErasureView, OrderState, OrderStatus,
+    QueryProgress,
+};
 use scribe_proof::readable;
 
 use super::erasures::{NodeArgs, author, in_words};
@@ -68,22 +71,22 @@ pub(crate) fn tell_opened(node: &NodeArgs, outcome: &ErasureOutcome, is_in_force
 pub(crate) fn show_order(status: &OrderStatus) -> String {
     let OrderStatus { reference, held_values, released_values, .. } = status;
     let released = counted(*released_values, "value");
-    let state = match status.state.as_str() {
-        "requested" => "waits for its confirmation",
-        "unfinished" => "is not finished: repeat its `scribe forget`",
-        "open" if *released_values == 0 => {
+    let state = match status.state {
+        OrderState::Requested => "waits for its confirmation",
+        OrderState::Unfinished => "is not finished: repeat its `scribe forget`",
+        OrderState::Open if *released_values == 0 => {
             "is open: its record of held values was erased, so rerun `scribe forget` with all its keys and filters"
         }
-        "open" => {
+        OrderState::Open => {
             &format!("is open: holds no longer keep {released}, so run `scribe forget {reference}`")
         }
-        "cancelled" if status.newest.is_some() => "is cancelled in part",
-        "cancelled" => "is cancelled",
-        "in_force" => "is in force, but its bytes are not gone yet",
-        "done" if held_values + released_values > 0 => {
+        OrderState::Cancelled if status.newest.is_some() => "is cancelled in part",
+        OrderState::Cancelled => "is cancelled",
+        OrderState::InForce => "is in force, but its bytes are not gone yet",
+        OrderState::Done if held_values + released_values > 0 => {
             &format!("is done{}", show_exception(held_values + released_values))
         }
-        "done" => "is done, as far as it was planned",
+        OrderState::Done => "is done, as far as it was planned",
         _ => "has erased nothing",
     };
     let since = status.began_ms.map(|ms| format!(" of {}", day_of(ms))).unwrap_or_default();
@@ -93,24 +96,26 @@ pub(crate) fn show_order(status: &OrderStatus) -> String {
     lines.extend(status.newest.map(|_| {
         format!("erased: {} in {}", counted(status.values, "value"), status.places.join(", "))
     }));
-    lines.extend(status.waiting.iter().filter(|_| status.state == "requested").map(|it| {
-        let (values, places, ready) =
-            (counted(it.values, "value"), it.places.join(", "), show_time(it.ready_ms));
-        format!(
-            "requested by {}: {values} in {places}; it can be confirmed at {ready} or later",
-            it.author
-        )
-    }));
+    lines.extend(status.waiting.iter().filter(|_| status.state == OrderState::Requested).map(
+        |it| {
+            let (values, places, ready) =
+                (counted(it.values, "value"), it.places.join(", "), show_time(it.ready_ms));
+            format!(
+                "requested by {}: {values} in {places}; it can be confirmed at {ready} or later",
+                it.author
+            )
+        },
+    ));
     // The ledger does not record which run has made a request.
     let has_several = status.waiting.iter().any(|it| it.places.len() > 1);
-    lines.extend((status.state == "requested" && has_several).then(|| {
+    lines.extend((status.state == OrderState::Requested && has_several).then(|| {
         format!("these are the requests of all runs; if one was a mistake, run `scribe erasure cancel {}`", status.reference)
     }));
     lines.extend(
-        (status.state != "done" && *held_values > 0)
+        (status.state != OrderState::Done && *held_values > 0)
             .then(|| format!("held: {}", counted(*held_values, "value"))),
     );
-    lines.extend((status.state == "done" && *released_values > 0).then(|| {
+    lines.extend((status.state == OrderState::Done && *released_values > 0).then(|| {
         format!("no longer held: {released} of those. The order opens when a hold has no values left to keep; to erase them sooner, run `scribe forget {reference}`")
     }));
     lines.extend((status.cancelled_values > 0).then(|| {
@@ -123,14 +128,15 @@ pub(crate) fn show_order(status: &OrderStatus) -> String {
 pub(crate) fn order_name(view: &ErasureView) -> Option<&str> {
     view.reference
         .as_deref()
-        .filter(|name| view.ground.as_deref() == Some("request") && names_order(name))
+        .filter(|name| view.ground == Some(ErasureGround::Request) && names_order(name))
 }
 
 /// One line for each order among these entries that has a waiting request, and for each other transaction of requests.
 pub(crate) fn show_waiting(all: &[ErasureView]) -> Vec<String> {
     let mut firsts = BTreeMap::new();
-    for first in
-        all.chunk_by(are_together).filter_map(|some| some.iter().find(|it| it.state == "requested"))
+    for first in all
+        .chunk_by(are_together)
+        .filter_map(|some| some.iter().find(|it| it.state == ErasureState::Requested))
     {
         firsts.entry(order_name(first).ok_or(first.index)).or_insert(first);
     }

@@ -1,7 +1,9 @@
 //! Sets and ends holds, rules of retention, requests and the guard.
 
 use scribe_client::erasure_list::{entries, is_open};
-use scribe_client::wire::{ErasureOutcome, ErasureRequest, ErasureView};
+use scribe_client::wire::{
+    ErasureAction, ErasureOutcome, ErasureRequest, ErasureState, ErasureView, RequestAction,
+};
 use scribe_client::{Client, Error, Keys};
 
 use super::covers::{count, tell, tell_entry};
@@ -55,8 +57,10 @@ pub(crate) async fn write_rule(
         let done = |error: Error| Failure::from(error).after(format!("entry {index} is appended"));
         print(node.output(), &view.map_err(done)?)?;
     }
-    if let Some(same) =
-        outcome.entries.first().filter(|_| !outcome.written && request.action == "hold")
+    if let Some(same) = outcome
+        .entries
+        .first()
+        .filter(|_| !outcome.written && request.action == RequestAction::Hold)
     {
         say(format_args!(
             "note: hold {same} is identical, so nothing was written, and ending it once is enough; a different --reference creates a separate hold"
@@ -67,13 +71,23 @@ pub(crate) async fn write_rule(
 
 /// Names the rules of retention that a hold or a narrower rule keeps from its keys.
 async fn warn_of_retention(client: &Client, ending: &ErasureView) {
-    let keys = ending.keys().ok().flatten().filter(|_| ending.state == "in_force");
+    let keys = ending.keys().ok().flatten().filter(|_| ending.state == ErasureState::InForce);
     let Some(keys) = keys else { return };
     // Only the message depends on this request.
-    let rules = entries(client, Some("retain")).await.map(|(rules, _)| rules).unwrap_or_default();
-    for rule in rules.iter().filter(|rule| rule.state == "in_force" && rule.index != ending.index) {
+    let rules = entries(client, Some(ErasureAction::Retain))
+        .await
+        .map(|(rules, _)| rules)
+        .unwrap_or_default();
+    for rule in rules
+        .iter()
+        .filter(|rule| rule.state == ErasureState::InForce && rule.index != ending.index)
+    {
         let takes_over = |its: Keys| {
-            if ending.action == "hold" { its.overlaps(&keys) } else { its.contains(&keys) }
+            if ending.action == ErasureAction::Hold {
+                its.overlaps(&keys)
+            } else {
+                its.contains(&keys)
+            }
         };
         if rule.keys().ok().flatten().is_some_and(takes_over) {
             say(format_args!(

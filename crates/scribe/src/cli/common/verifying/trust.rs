@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use scribe_client::Client;
-use scribe_client::wire::LedgerInfo;
+use scribe_client::wire::{LedgerInfo, MemberRole};
 use scribe_proof::policy::Trust;
 use scribe_proof::{Policy, SignedCheckpoint, VerifierKey};
 
@@ -114,7 +114,7 @@ pub(crate) async fn with_all_voters(client: &Client) -> Result<LedgerInfo, Failu
     let Ok(Ok(members)) = tokio::time::timeout(MEMBERS_WAIT, client.members()).await else {
         return Ok(ledger);
     };
-    let voters = members.iter().filter(|member| member.role == "voter").count();
+    let voters = members.iter().filter(|member| member.role == MemberRole::Voter).count();
     for _ in 0..POLICY_ATTEMPTS {
         if ledger.announcements.len() >= voters && !is_checkpoint_behind(&ledger) {
             break;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use scribe_client::erasure_list::entries;
-use scribe_client::wire::{ErasureOutcome, ErasureRequest};
+use scribe_client::wire::{ErasureAction, ErasureOutcome, ErasureRequest};
 use scribe_client::{Client, ErrorCode};
 use scribe_proof::LeafIndex;
 use scribe_proof::erasure::{Action, Erasure};
@@ -29,7 +29,9 @@ impl Plan {
         leaves: &[(LeafIndex, Bytes)],
     ) -> Result<Plan, Failure> {
         let mut views = Vec::new();
-        for action in ["hold", "retain", "guard", "end"] {
+        for action in
+            [ErasureAction::Hold, ErasureAction::Retain, ErasureAction::Guard, ErasureAction::End]
+        {
             views.extend(entries(client, Some(action)).await?.0);
         }
         let SharedPast { mut size, beyond_below, lacking_ms } =
