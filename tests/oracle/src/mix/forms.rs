@@ -37,6 +37,14 @@ const EXCUSED: &[(&str, &str)] = &[
     ("POST /v1/erasures/plans", "the lifecycle test sends it, through crashes"),
     ("POST /v1/erasures/orders", "the lifecycle test sends it, through crashes"),
     ("GET /v1/erasures/orders/{reference}", "the lifecycle test sends it, through crashes"),
+    (
+        "GET /v1/erasures/orders",
+        "it lists what the status of each order says, which the lifecycle test checks",
+    ),
+    (
+        "POST /v1/erasures/runs",
+        "it writes nothing, and no later write or erasure makes its result wrong",
+    ),
     ("POST /v1/erasures/files", "the lifecycle test sends it, through crashes"),
     ("POST /v1/indexes", "the harness sends it, and the searches show its effect"),
     ("DELETE /v1/indexes", OPERATOR),

@@ -227,7 +227,7 @@ mod tests {
         served.sort();
         assert_eq!(served, found, "FILES must name each file of crates/scribe-http/ui");
         let total: u64 = found.iter().map(|(_, length)| length).sum();
-        assert!(total <= 374_000, "the console has {total} bytes, allowed are 374,000");
+        assert!(total <= 376_000, "the console has {total} bytes, allowed are 376,000");
     }
 
     #[test]

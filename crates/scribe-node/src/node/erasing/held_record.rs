@@ -156,8 +156,9 @@ impl HeldRecord {
 #[cfg(feature = "fuzzing")]
 pub fn fuzz_held_record(data: &[u8]) {
     // A valid run of millions of versions would only exceed the fuzzer's limit on allocations.
-    let is_long = |digits: &[u8]| (6..=8).contains(&digits.len());
-    if data.split(|byte| !byte.is_ascii_digit()).any(is_long) {
+    let numbers = data.split(|byte| !byte.is_ascii_digit());
+    let numbers = numbers.filter_map(|digits| str::from_utf8(digits).ok()?.parse::<u64>().ok());
+    if numbers.filter(|number| *number <= VERSIONS_MAX).sum::<u64>() > 100_000 {
         return;
     }
     if let Some(record) = HeldRecord::decode(data) {
