@@ -126,12 +126,6 @@ impl From<&Action> for ErasureAction {
     }
 }
 
-impl PartialEq<&str> for ErasureAction {
-    fn eq(&self, name: &&str) -> bool {
-        self.as_str() == *name
-    }
-}
-
 named! {
     /// The state of an erasure entry.
     ErasureState {

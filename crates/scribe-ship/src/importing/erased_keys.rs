@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use scribe_client::erasure_list::erases;
 use scribe_client::limits::{IDEMPOTENCY_WINDOW_MS, PAGE_LIMIT_MAX};
-use scribe_client::wire::ErasureView;
+use scribe_client::wire::{ErasureAction, ErasureView};
 use scribe_client::{Client, Error};
 use scribe_convert::KeyTable;
 use scribe_proof::erasure::Keys;
@@ -100,7 +100,7 @@ impl<'a> ErasedKeys<'a> {
     }
 
     fn add(&mut self, entry: &ErasureView) -> Result<(), ImportError> {
-        if entry.action == "retain" {
+        if entry.action == ErasureAction::Retain {
             self.ages_ms.insert(entry.index, entry.age_ms.unwrap_or_default());
         }
         // Retention erases in its whole prefix each day, but only old versions.
