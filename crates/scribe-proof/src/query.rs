@@ -18,12 +18,14 @@
 //! ```
 
 pub(crate) mod column_name;
+mod conditions;
 mod coverage;
 pub(crate) mod evaluator;
 mod layout;
 mod logs;
 pub(crate) mod names;
 mod question;
+pub(crate) mod reasons;
 #[doc(hidden)]
 pub mod records;
 mod report;
@@ -34,11 +36,13 @@ mod tally;
 mod timeline;
 mod token;
 
+pub use conditions::{Query, field_of_index};
 pub use coverage::{CALENDAR_CELLS_MAX, CalendarUnit, Coverage, LogCounts};
 pub use evaluator::{EvaluatedVersion, Evaluator, Outcome};
 pub use logs::LogSummary;
 pub use names::{FirstCounts, NameCounts, SHOWN_NAMES_MAX};
-pub use question::{Query, field_of_index};
+pub use question::Question;
+pub use reasons::{Lack, gaps_of};
 pub use report::{Gap, Open, Report, Summary, counted, grouped, moment, period};
 pub use sessions::{Opener, SESSION_LEAD_MS, SESSION_LENGTH_MAX, SESSIONS_MAX, Session, Sessions};
 pub use table::{ENTRY_COLUMNS, csv_row, value_cell};

@@ -1,8 +1,7 @@
 //! The targets for signed results and files of one value. They are part of `proof.rs`.
 
-use scribe_proof::evidence::signed::{
-    ResultNote, SignedQuery, Statement, Verifier, begins_signed_file,
-};
+use scribe_proof::evidence::signed::{ResultNote, Statement, Verifier, begins_signed_file};
+use scribe_proof::query::Question;
 use scribe_proof::{Checkpoint, Policy, sha256};
 
 use super::{LEDGER, key};
@@ -28,8 +27,8 @@ pub fn result_note(data: &[u8]) {
 pub fn signed_result(data: &[u8]) {
     let lines = data.split_inclusive(|byte| *byte == b'\n');
     let first = lines.clone().next().unwrap_or_default();
-    if let Ok(asked) = SignedQuery::parse(first) {
-        assert_eq!(SignedQuery::parse(asked.to_line().as_bytes()), Ok(asked));
+    if let Ok(asked) = Question::parse(first) {
+        assert_eq!(Question::parse(asked.to_line().as_bytes()), Ok(asked));
     }
     let mut verifier = Verifier::new(Policy::from_key(key(LEDGER)).expect("a ledger's key"));
     let mut rows = Vec::new();

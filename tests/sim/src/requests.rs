@@ -10,7 +10,6 @@ use scribe_node::node::{
     ReadError, Write,
 };
 use scribe_proof::answer::Found;
-use scribe_proof::evidence::signed::SignedQuery;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::{AsOf, Question, VerifierKey};
@@ -77,7 +76,7 @@ async fn change_access(node: &Node, changes: Vec<AccessChange>) -> Result<u64, A
 async fn signed_result(node: &Node) -> Option<TreeSize> {
     let proofs = &node.components().proofs;
     let (at, as_of_ms) = proofs.horizon(None).await.ok()?;
-    let mut asked = SignedQuery::default();
+    let mut asked = scribe_proof::query::Question::default();
     (asked.prefix, asked.at, asked.as_of_ms) = ("none/".to_owned(), at, as_of_ms);
     let part = proofs.signed_part(&asked, None).await.ok()?;
     let checkpoint = part.text.lines().find(|line| line.starts_with("{\"checkpoint\""))?;

@@ -1,9 +1,8 @@
 //! Queries by a filter, a page at a time. Nothing here is verified.
 
-use scribe_proof::evidence::signed::SignedQuery;
 use scribe_proof::field::{parse_time, show_time};
 use scribe_proof::filter::{Field, Filter, FilterError};
-use scribe_proof::query::{Groups, Query, Report, Tally, TooManyValues};
+use scribe_proof::query::{Groups, Query, Question, Report, Tally, TooManyValues};
 
 use super::search::{EvidenceParts, add_notes};
 use super::{Call, Client, not_understood};
@@ -126,7 +125,7 @@ impl QueryRequest {
     /// Whether a signed result answers this question, with this limit. Also look at its `as_of_ms`: an old file is true, too.
     /// The descriptions of a described file are compared only if this request has some in `query.streams`. Of a zone, only the name
     /// is compared. A file with older rules answers no request.
-    pub fn is_answered_by(&self, found: &SignedQuery, limit: Option<u64>) -> bool {
+    pub fn is_answered_by(&self, found: &Question, limit: Option<u64>) -> bool {
         let has_point = match &self.at {
             None => true,
             // A node rounds a size down to the end of a transaction.

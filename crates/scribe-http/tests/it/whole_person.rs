@@ -3,9 +3,8 @@
 use scribe_client::wire::{Principal, QueryPage};
 use scribe_node::node::Node;
 use scribe_proof::description::LIST_KEY;
-use scribe_proof::evidence::signed::Lack;
 use scribe_proof::field::show_time;
-use scribe_proof::query::{Gap, SESSIONS_MAX};
+use scribe_proof::query::{Gap, Lack, SESSIONS_MAX};
 use serde_json::{Value, json};
 
 use crate::access::send;

@@ -22,18 +22,16 @@
 //! ```
 
 mod details;
+mod first_line;
 mod note;
 mod orders;
-mod question;
-mod reasons;
 mod row;
 mod signers;
 mod verdict;
 mod verifier;
 
+pub use self::first_line::begins_signed_file;
 pub use self::note::{ErasedCounts, ListHasher, ResultNote};
-pub use self::question::{SignedQuery, begins_signed_file};
-pub use self::reasons::{Lack, gaps_of};
 pub use self::row::{Row, code_of, file_of_value, write_note, write_row};
 pub use self::signers::SignerCount;
 pub use self::verdict::SignedResult;

@@ -7,10 +7,10 @@ pub(crate) mod seen;
 use alloc::vec::Vec;
 
 use self::seen::{Seen, SeenTimes, Slot, members};
+use super::conditions::Query;
 use super::coverage::LogCounts;
 use super::layout::{Layout, Subject};
 use super::names::AskedNames;
-use super::question::Query;
 use super::records::{is_gap_key, is_record, stream_with_gap};
 use super::tally::{FieldCount, Tally, Undecided};
 use crate::erasure::Keys;

@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use super::question::Query;
+use super::conditions::Query;
 use super::tally::{FieldCount, Tally};
 use crate::field::show_time;
 use crate::filter::{Field, Rules};

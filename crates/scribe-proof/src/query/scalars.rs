@@ -4,9 +4,9 @@ use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::conditions::Query;
 use super::evaluator::{Evaluator, Outcome};
 use super::names::AskedNames;
-use super::question::Query;
 use crate::description::{Description, Roles};
 use crate::filter::{Content, Field, Filter, Role, Rules, Version};
 

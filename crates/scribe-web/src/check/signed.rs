@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use scribe_proof::evidence::EvidenceError;
-use scribe_proof::evidence::signed::{Lack, Row, SignedResult, Statement, Verifier};
+use scribe_proof::evidence::signed::{Row, SignedResult, Statement, Verifier};
 use scribe_proof::filter::{Content, Field};
-use scribe_proof::query::{Query, Timeline};
+use scribe_proof::query::{Lack, Query, Timeline};
 use scribe_proof::{Policy, readable};
 
 use super::coverage::{describe_coverage, describe_names};

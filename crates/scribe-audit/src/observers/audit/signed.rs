@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 
 use scribe_proof::erasure::{Action, Erasure, Keys};
-use scribe_proof::evidence::signed::{ErasedCounts, ResultNote, SignedQuery, SignedResult};
+use scribe_proof::evidence::signed::{ErasedCounts, ResultNote, SignedResult};
 use scribe_proof::filter::{Content, Version};
 use scribe_proof::query::records::is_gap_key;
-use scribe_proof::query::{Evaluator, Outcome, Tally};
+use scribe_proof::query::{Evaluator, Outcome, Question, Tally};
 use scribe_proof::{LeafIndex, LeafKind, Metadata, Policy};
 
 use super::evidence::{Compared, left_out, lie, visit_entries};
@@ -99,7 +99,7 @@ pub fn compare_signed(
 }
 
 struct Rescan<'a> {
-    asked: &'a SignedQuery,
+    asked: &'a Question,
     keys: &'a Keys,
     /// Those that the scan has not passed, ascending. The next two fields are of the first.
     notes: &'a [ResultNote],

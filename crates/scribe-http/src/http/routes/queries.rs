@@ -11,10 +11,9 @@ use scribe_client::wire::{
     EventRoles, QueryChart, QueryCoverage, QueryEntry, QueryNames, QueryNote, QueryPage,
     QuerySession, StreamDescription,
 };
-use scribe_proof::evidence::signed::SignedQuery;
 use scribe_proof::filter::{Content, Filter, Role, Version, parse_moment};
 use scribe_proof::index::LeafIndex;
-use scribe_proof::query::{Gap, Outcome, Tally, TooManyValues, moment};
+use scribe_proof::query::{Gap, Outcome, Question, Tally, TooManyValues, moment};
 
 use super::convert::{self, View};
 use super::query_cursor::{Cursor, context_of, expect_context, question_of};
@@ -273,8 +272,8 @@ pub(crate) async fn query(
 }
 
 /// The question of a signed result, without what depends on when it is asked.
-pub(super) fn signed_query(wanted: PageWanted, since: Option<u64>) -> SignedQuery {
-    let mut asked = SignedQuery::default();
+pub(super) fn signed_query(wanted: PageWanted, since: Option<u64>) -> Question {
+    let mut asked = Question::default();
     (asked.prefix, asked.query, asked.since) = (wanted.prefix, wanted.query, since);
     asked.oldest_first = !wanted.newest_first;
     asked.undecided = wanted.listing == ListedVersions::Undecided;

@@ -15,9 +15,10 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use scribe_proof::evidence::Line;
-use scribe_proof::evidence::signed::{SignedQuery, write_note, write_row};
+use scribe_proof::evidence::signed::{write_note, write_row};
 use scribe_proof::index::TreeSize;
 use scribe_proof::note::Note;
+use scribe_proof::query::Question;
 
 use self::scan::{PageScan, ScanBudget, Setback};
 use super::Proofs;
@@ -70,7 +71,7 @@ impl Proofs {
     /// The next page of a file, or without a position its first. Any node can write it.
     pub fn signed_part<'a>(
         &'a self,
-        asked: &'a SignedQuery,
+        asked: &'a Question,
         position: Option<FilePosition>,
     ) -> BoxFuture<'a, Result<FilePart, ReadError>> {
         Box::pin(async move {
@@ -100,12 +101,8 @@ impl Proofs {
     }
 
     /// The notes on a page. Rejects one whose filter misreads a followed table, because the file's format cannot say so.
-    async fn notes_of(
-        &self,
-        asked: &SignedQuery,
-        scan: &PageScan,
-    ) -> Result<Vec<String>, ReadError> {
-        let SignedQuery { prefix, query, undecided, .. } = asked;
+    async fn notes_of(&self, asked: &Question, scan: &PageScan) -> Result<Vec<String>, ReadError> {
+        let Question { prefix, query, undecided, .. } = asked;
         let of_tables = self
             .reading
             .table_notes(prefix, query, &scan.note.tally, &scan.connector_names)
@@ -137,7 +134,7 @@ impl Proofs {
 
     async fn attempt_page(
         &self,
-        asked: &SignedQuery,
+        asked: &Question,
         position: &FilePosition,
         leaves: Range<u64>,
         under: Arc<Published>,
@@ -175,7 +172,7 @@ impl Proofs {
     /// Blocks.
     fn write_page(
         &self,
-        asked: &SignedQuery,
+        asked: &Question,
         before: &FilePosition,
         under: &Published,
         signed: &Note,

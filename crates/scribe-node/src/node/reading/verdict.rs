@@ -3,9 +3,8 @@
 use std::io;
 
 use futures::future::BoxFuture;
-use scribe_proof::evidence::signed::{SignedQuery, gaps_of};
 use scribe_proof::index::TreeSize;
-use scribe_proof::query::{Gap, Tally};
+use scribe_proof::query::{Gap, Question, Tally, gaps_of};
 use scribe_protocol::wire::QueryNote;
 
 use super::query::{Page, PageWanted, QueryError, Start, page, size_before};
@@ -67,14 +66,14 @@ impl Reading {
     }
 
     /// Why a signed result of this question, with these counts, would be inconclusive.
-    pub async fn gaps(&self, asked: SignedQuery, tally: Tally) -> Result<Vec<Gap>, ReadError> {
+    pub async fn gaps(&self, asked: Question, tally: Tally) -> Result<Vec<Gap>, ReadError> {
         let store = self.base.store.clone();
         Ok(blocking::io(move || Ok(gaps_of(&asked, &tally, Self::is_empty(&store, &asked)?)))
             .await?)
     }
 
     /// Whether the prefix has no version that the question could cover. Blocks.
-    pub(crate) fn is_empty(store: &Store, asked: &SignedQuery) -> io::Result<bool> {
+    pub(crate) fn is_empty(store: &Store, asked: &Question) -> io::Result<bool> {
         let end = match asked.query.until_ms.filter(|_| asked.query.time.is_none()) {
             Some(until_ms) => asked.at.min(size_before(store, until_ms)?),
             None => asked.at,

@@ -8,13 +8,12 @@ use core::ops::Range;
 use sha2::{Digest as _, Sha256};
 
 use super::details;
-use super::question::SignedQuery;
 use crate::checkpoint::Checkpoint;
 use crate::erasure::Ground;
 use crate::filter::Rules;
 use crate::hash::{Hash, sha256};
 use crate::index::{TreeSize, parse_decimal};
-use crate::query::{FieldCount, Tally};
+use crate::query::{FieldCount, Question, Tally};
 
 /// With it, and a second line that is no number, no other text that these keys sign can pass for a note.
 const HEADER: &str = "scribe-ledger/result/v1";
@@ -103,7 +102,7 @@ enum NoteForm {
 }
 
 impl NoteForm {
-    fn of(asked: &SignedQuery) -> NoteForm {
+    fn of(asked: &Question) -> NoteForm {
         match asked.query.is_described() {
             _ if asked.query.filter.rules() < Rules::V3 => NoteForm::BeforeRules3,
             true => NoteForm::Described,
@@ -132,7 +131,7 @@ fn counts_of(tally: &mut Tally) -> [&mut u64; 10] {
 impl ResultNote {
     /// Of a scan that has found nothing yet. `first_line` has no end.
     pub fn new(tree: Checkpoint, first_line: &str, range: Range<u64>) -> ResultNote {
-        let asked = SignedQuery::parse(first_line.as_bytes());
+        let asked = Question::parse(first_line.as_bytes());
         ResultNote {
             form: asked.map_or(NoteForm::BeforeRules3, |asked| NoteForm::of(&asked)),
             tree,
@@ -155,7 +154,7 @@ impl ResultNote {
     }
 
     /// Whether it has the lines and the details that this question requires.
-    pub(super) fn has_form_of(&self, asked: &SignedQuery) -> bool {
+    pub(super) fn has_form_of(&self, asked: &Question) -> bool {
         self.form == NoteForm::of(asked)
     }
 

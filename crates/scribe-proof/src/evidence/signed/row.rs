@@ -3,7 +3,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::question::VERSION;
+use super::first_line::VERSION;
 use crate::evidence::checkpoints::Under;
 use crate::evidence::error::Reason;
 use crate::evidence::line::{

@@ -5,13 +5,14 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::note::ErasedCounts;
-use super::question::SignedQuery;
-use super::reasons::{Findings, Lack};
 use super::signers::SignerCount;
 use crate::checkpoint::SignedCheckpoint;
 use crate::field::show_time;
 use crate::filter::{Field, Role, Rules};
-use crate::query::{FieldCount, Gap, Report, Summary, Tally, counted, grouped, moment};
+use crate::query::reasons::Findings;
+use crate::query::{
+    FieldCount, Gap, Lack, Question, Report, Summary, Tally, counted, grouped, moment,
+};
 use crate::readable::show_key;
 use crate::signer_list::Recovery;
 
@@ -20,7 +21,7 @@ use crate::signer_list::Recovery;
 #[non_exhaustive]
 pub struct SignedResult {
     /// The question that the file answers. The caller must compare it with its own question.
-    pub asked: SignedQuery,
+    pub asked: Question,
     /// The counts of all pages.
     pub tally: Tally,
     /// Why versions are erased.
@@ -224,7 +225,7 @@ impl SignedResult {
 
     /// A wrong description gives a conclusive answer to the wrong question, so every verdict shows them all.
     fn descriptions(&self, with_counts: bool) -> Vec<String> {
-        let SignedQuery { query, undecided, .. } = &self.asked;
+        let Question { query, undecided, .. } = &self.asked;
         if !query.is_described() {
             return Vec::new();
         }
@@ -263,8 +264,7 @@ impl SignedResult {
 
     /// The counts with their question, for [each log's coverage](Report::logs).
     pub fn report(&self) -> Report {
-        let SignedQuery { prefix, query, since, appended_since_ms, as_of_ms, .. } =
-            self.asked.clone();
+        let Question { prefix, query, since, appended_since_ms, as_of_ms, .. } = self.asked.clone();
         Report {
             tally: self.tally.clone(),
             is_empty: self.is_empty && !self.asked.ends_by_ledger_time(),
@@ -291,7 +291,7 @@ impl SignedResult {
 
     /// The entries that the claim covers. With them, "No others" stays true if it is quoted alone.
     fn scope(&self, from_ms: Option<u64>) -> String {
-        let SignedQuery { since, appended_since_ms, as_of_ms, .. } = self.asked;
+        let Question { since, appended_since_ms, as_of_ms, .. } = self.asked;
         let since = since.map(|index| format!(" since index {},", grouped(index)));
         let from = from_ms.max(appended_since_ms).map(|ms| format!(" from {}", moment(ms)));
         // A day alone would read as if that day were covered.

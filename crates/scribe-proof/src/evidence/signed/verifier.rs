@@ -4,8 +4,8 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use super::first_line::FirstLine;
 use super::note::{ErasedCounts, ListHasher, ResultNote};
-use super::question::{FirstLine, SignedQuery};
 use super::row::{ORDINARY, Row, code_of};
 use super::signers::SignerCount;
 use super::verdict::SignedResult;
@@ -18,6 +18,7 @@ use crate::filter::Rules;
 use crate::hash::{Hash, sha256};
 use crate::note::Note;
 use crate::policy::{Policy, PolicyError};
+use crate::query::Question;
 use crate::query::{Evaluator, Outcome, Tally};
 use crate::receipt::ReceiptError;
 
@@ -52,7 +53,7 @@ enum Body {
 /// What the pages so far have shown.
 #[derive(Debug)]
 struct Pages {
-    asked: SignedQuery,
+    asked: Question,
     question: Hash,
     evaluator: Evaluator,
     /// The leaves that no note has covered.
@@ -102,7 +103,7 @@ impl Verifier {
     }
 
     /// The query that the first line names. It is not verified before the first note.
-    pub fn asked(&self) -> Option<&SignedQuery> {
+    pub fn asked(&self) -> Option<&Question> {
         Some(&self.pages()?.asked)
     }
 
@@ -294,7 +295,7 @@ impl Pages {
             is_whole,
             "the entries up to here are not those that their note lists: a line is missing or changed",
         )?;
-        let SignedQuery { query, undecided, limit, .. } = &self.asked;
+        let Question { query, undecided, limit, .. } = &self.asked;
         let lists_results = query.filter.rules() >= Rules::V3 && !undecided && *limit != Some(0);
         let note = self.note.as_ref().filter(|_| lists_results);
         demand(

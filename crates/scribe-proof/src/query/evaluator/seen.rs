@@ -1,7 +1,7 @@
 //! What the texts of one version show about a query's terms and its time range.
 
+use super::super::conditions::Query;
 use super::super::layout::{Layout, Subject};
-use super::super::question::Query;
 use super::super::sessions::SESSION_LEAD_MS;
 use crate::description::Description;
 use crate::description::zone::to_utc;

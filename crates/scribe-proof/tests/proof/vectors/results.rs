@@ -5,7 +5,8 @@
 
 use scribe_proof::Policy;
 use scribe_proof::evidence::Reason;
-use scribe_proof::evidence::signed::{Lack, Statement};
+use scribe_proof::evidence::signed::Statement;
+use scribe_proof::query::Lack;
 use serde_json::{Value, json};
 
 use super::{hex, merge, valid, wrong};

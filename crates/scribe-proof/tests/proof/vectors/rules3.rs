@@ -7,10 +7,9 @@
 
 use scribe_proof::Metadata;
 use scribe_proof::description::Descriptions;
-use scribe_proof::evidence::signed::SignedQuery;
 use scribe_proof::field::parse_time;
 use scribe_proof::filter::{Content, Filter, Version, fold};
-use scribe_proof::query::Evaluator;
+use scribe_proof::query::{Evaluator, Question};
 use serde_json::{Value, json};
 
 use super::filters::name_of;
@@ -405,7 +404,7 @@ pub fn rules3_cases() -> Vec<Value> {
     [folding(), versions.collect(), invalid()].concat()
 }
 
-fn question_of(case: &Value) -> SignedQuery {
+fn question_of(case: &Value) -> Question {
     let members =
         ["prefix", "filter", "time", "from_ms", "until_ms", "zone", "streams", "sessions"];
     let [prefix, filter, time, from_ms, until_ms, zone, streams, sessions] =
@@ -417,7 +416,7 @@ fn question_of(case: &Value) -> SignedQuery {
     let line = format!(
         r#"{{"scribe_evidence":2,"proves":"query","rules":3,"prefix":{prefix},"filter":{filter},"time":{time},"from_ms":{from_ms},"until_ms":{until_ms},"since":null,"appended_since_ms":null,"at":100,"as_of_ms":0,"limit":null,"oldest_first":false,"undecided":false,{last}}}"#
     );
-    SignedQuery::parse(line.as_bytes()).unwrap_or_else(|error| panic!("{line}: {error}"))
+    Question::parse(line.as_bytes()).unwrap_or_else(|error| panic!("{line}: {error}"))
 }
 
 pub fn check_rules3(case: &Value) -> Result<(), String> {

@@ -5,8 +5,9 @@ use std::path::Path;
 
 use scribe_client::zones;
 use scribe_proof::description::{Description, Descriptions, LIST_LENGTH_MAX};
-use scribe_proof::evidence::signed::{Lack, Row, SignedQuery, SignedResult, Statement};
+use scribe_proof::evidence::signed::{Row, SignedResult, Statement};
 use scribe_proof::filter::{Field, FilterError};
+use scribe_proof::query::{Lack, Question};
 use scribe_proof::readable::value_on_one_line;
 use scribe_proof::{LeafKind, Policy};
 
@@ -55,7 +56,7 @@ pub(super) fn verify(
     expect_other_file(arguments, path)?;
     let descriptions = arguments.descriptions.as_deref().map(read_descriptions).transpose()?;
     // The verifier reads the same line, and returns no row unless it is valid.
-    let SignedQuery { query, undecided: lists_undecided, .. } =
+    let Question { query, undecided: lists_undecided, .. } =
         file.signed_query().unwrap_or_default();
     let for_file = |field: &Field| field_for(field, query.is_described());
     let count_by = arguments.count_by.as_ref().map(for_file);

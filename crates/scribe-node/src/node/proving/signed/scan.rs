@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 
 use scribe_proof::Checkpoint;
 use scribe_proof::erasure::Keys;
-use scribe_proof::evidence::signed::{ListHasher, ResultNote, SignedQuery};
+use scribe_proof::evidence::signed::{ListHasher, ResultNote};
 use scribe_proof::filter::Rules;
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::query::Question;
 use scribe_protocol::names::SOURCES;
 
 use crate::cluster::messages::ResultRequest;
@@ -63,10 +64,10 @@ pub(crate) enum Setback {
 }
 
 /// Older rules can miss a person's events. Files that have them still verify, but no node signs another one.
-fn parse_question(first_line: &str) -> Result<SignedQuery, ReadError> {
+fn parse_question(first_line: &str) -> Result<Question, ReadError> {
     let refused = |reason| ReadError::Invalid(format!("the question is refused: {reason}"));
     let asked =
-        SignedQuery::parse(first_line.as_bytes()).map_err(|reason| refused(reason.to_string()))?;
+        Question::parse(first_line.as_bytes()).map_err(|reason| refused(reason.to_string()))?;
     if asked.query.filter.rules() < Rules::V3 {
         return Err(refused("it has older rules".to_owned()));
     }
@@ -117,7 +118,7 @@ impl Proofs {
 
     pub(super) fn expect_no_later_erasure(
         &self,
-        asked: &SignedQuery,
+        asked: &Question,
         leaves: &Range<u64>,
         size: TreeSize,
     ) -> Result<(), Setback> {
@@ -145,7 +146,7 @@ fn read_error(error: QueryError) -> ReadError {
 /// Fills in a note, and cuts its range to what was read. Blocks.
 fn scan(
     store: &Store,
-    asked: &SignedQuery,
+    asked: &Question,
     mut note: ResultNote,
     budget: ScanBudget,
 ) -> Result<PageScan, ReadError> {
@@ -199,7 +200,7 @@ mod tests {
     #[test]
     fn voter_signs_no_question_with_older_rules() {
         let line = r#"{"scribe_evidence":2,"proves":"query","rules":1,"prefix":"log/","filter":"user:ann","time":null,"from_ms":null,"until_ms":null,"since":null,"appended_since_ms":null,"at":16,"as_of_ms":1773619200000,"limit":2,"oldest_first":false,"undecided":false}"#;
-        assert!(SignedQuery::parse(line.as_bytes()).is_ok());
+        assert!(Question::parse(line.as_bytes()).is_ok());
         assert!(parse_question(line).unwrap_err().to_string().ends_with("it has older rules"));
     }
 }

@@ -6,8 +6,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use prost::Message as _;
-use scribe_proof::evidence::signed::{ResultNote, SignedQuery};
+use scribe_proof::evidence::signed::ResultNote;
 use scribe_proof::note::{Note, Signature};
+use scribe_proof::query::Question;
 use scribe_proof::{LeafIndex, cosignature};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -47,7 +48,7 @@ impl Proofs {
     /// This node's note, signed by a majority. It waits for all voters that are not late: an older policy may need each.
     pub(super) async fn signed_by_voters(
         &self,
-        asked: &SignedQuery,
+        asked: &Question,
         request: &ResultRequest,
         note: &ResultNote,
     ) -> Result<Note, Setback> {

@@ -48,8 +48,8 @@ impl<'a> EvidenceFile<'a> {
     }
 
     /// The question of a signed result, not verified yet.
-    pub(crate) fn signed_query(&self) -> Option<signed::SignedQuery> {
-        signed::SignedQuery::parse(&self.line).ok()
+    pub(crate) fn signed_query(&self) -> Option<scribe_proof::query::Question> {
+        scribe_proof::query::Question::parse(&self.line).ok()
     }
 
     fn read_line(&mut self) -> Result<(), Failure> {

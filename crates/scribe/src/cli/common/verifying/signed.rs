@@ -1,9 +1,9 @@
 //! The verdict of a signed result, for `scribe query --out` and `scribe verify`.
 
 use scribe_client::wire::{LogCoverage, QueryCounts, QueryNames, QuerySession, StreamDescription};
-use scribe_proof::evidence::signed::{Lack, SignedResult};
+use scribe_proof::evidence::signed::SignedResult;
 use scribe_proof::filter::Rules;
-use scribe_proof::query::{FieldCount, Gap, LogSummary, Open};
+use scribe_proof::query::{FieldCount, Gap, Lack, LogSummary, Open};
 use serde_json::{Value, json};
 
 use crate::cli::output::{say, shell_word, show_key};

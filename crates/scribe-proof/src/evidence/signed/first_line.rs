@@ -3,50 +3,24 @@
 use alloc::boxed::Box;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
-use core::ops::Range;
 
 use crate::description::{Descriptions, Zone};
-use crate::erasure::Keys;
 use crate::evidence::error::Reason;
 use crate::evidence::line::{
     Fields, Unreadable, VERSION_FIELD, end_line, push_text, push_word, without_mark,
 };
 use crate::filter::{Field, Filter, Rules};
 use crate::leaf::KEY_LENGTH_MAX;
-use crate::query::{Query, Sessions};
+use crate::query::{Query, Question, Sessions};
 
 pub(super) const VERSION: u64 = 2;
 
-/// The question of a signed result.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct SignedQuery {
-    /// One key, all keys under a name that ends in `/`, or all keys if it is empty.
-    pub prefix: String,
-    /// The filter and the period. `count_by` is not signed.
-    pub query: Query,
-    /// Only entries from this leaf index on.
-    pub since: Option<u64>,
-    /// Only entries that the ledger took from this millisecond on.
-    pub appended_since_ms: Option<u64>,
-    /// Only entries below this leaf index.
-    pub at: u64,
-    /// Each entry that the ledger will ever have with this time, or an earlier one, lies below `at`.
-    pub as_of_ms: u64,
-    /// The maximum number of versions that the file lists. With 0, it only counts, and covers all leaves.
-    pub limit: Option<u64>,
-    /// The order is the ledger's, and without this, newest first.
-    pub oldest_first: bool,
-    /// Whether it lists the undecided versions in place of the results.
-    pub undecided: bool,
-}
-
-impl SignedQuery {
+impl Question {
     /// Reads a first line.
     ///
     /// # Errors
     /// It is malformed, is of another kind of file, or has other rules.
-    pub fn parse(line: &[u8]) -> Result<SignedQuery, Reason> {
+    pub fn parse(line: &[u8]) -> Result<Question, Reason> {
         match FirstLine::parse(line)? {
             FirstLine::Query(asked) => Ok(*asked),
             FirstLine::Entry { .. } => Err(Unreadable::Fields.into()),
@@ -97,48 +71,7 @@ impl SignedQuery {
         line
     }
 
-    /// The keys of its prefix.
-    pub fn keys(&self) -> Keys {
-        Keys::of_name(&self.prefix)
-    }
-
-    /// The leaves that its notes must cover.
-    pub fn leaves(&self) -> Range<u64> {
-        self.since.unwrap_or(0).min(self.at)..self.at
-    }
-
-    /// Whether a file that lists so many versions ends there, even if leaves are left.
-    pub fn is_at_limit(&self, rows: u64) -> bool {
-        rows > 0 && self.limit == Some(rows)
-    }
-
-    pub(super) fn ends_by_ledger_time(&self) -> bool {
-        self.query.time.is_none() && self.query.until_ms.is_some()
-    }
-
-    /// What remains of `leaves` after `front`, in the file's order.
-    pub fn after(&self, leaves: &Range<u64>, front: &Range<u64>) -> Range<u64> {
-        if self.oldest_first { front.end..leaves.end } else { leaves.start..front.start }
-    }
-
-    /// What comes before `rest` among `leaves`, in the file's order.
-    pub fn before(&self, leaves: &Range<u64>, rest: &Range<u64>) -> Range<u64> {
-        match rest {
-            _ if rest.is_empty() => leaves.clone(),
-            _ if self.oldest_first => leaves.start..rest.start,
-            _ => rest.end..leaves.end,
-        }
-    }
-
-    /// Whether `leaves` begin with `front`, in the file's order. Only empty leaves begin with nothing.
-    pub fn begins_with(&self, leaves: &Range<u64>, front: &Range<u64>) -> bool {
-        let joins =
-            if self.oldest_first { front.start == leaves.start } else { front.end == leaves.end };
-        front == leaves
-            || joins && !front.is_empty() && leaves.start <= front.start && front.end <= leaves.end
-    }
-
-    fn of(fields: &mut Fields<'_>, rules: Rules) -> Option<SignedQuery> {
+    fn of(fields: &mut Fields<'_>, rules: Rules) -> Option<Question> {
         let (filter, time) = (fields.text("filter")?, fields.nullable("time", Fields::text)?);
         let is_described = rules == Rules::V2 || rules >= Rules::V3 && fields.has("streams");
         let mut query = Query::new(Filter::parse_by(&filter, rules, is_described).ok()?);
@@ -163,7 +96,7 @@ impl SignedQuery {
         }
         let prefix = fields.text("prefix").filter(|prefix| prefix.len() <= KEY_LENGTH_MAX)?;
         query.set_prefix(&prefix);
-        let asked = SignedQuery {
+        let asked = Question {
             prefix: prefix.into(),
             query,
             since: fields.nullable("since", Fields::number)?,
@@ -183,7 +116,7 @@ impl SignedQuery {
 }
 
 pub(super) enum FirstLine {
-    Query(Box<SignedQuery>),
+    Query(Box<Question>),
     Entry { key: Vec<u8>, index: u64 },
 }
 
@@ -194,7 +127,7 @@ impl FirstLine {
             (Some(VERSION), Some("query")) => match fields.number("rules") {
                 Some(number @ 1..=3) => {
                     let rules = [Rules::V1, Rules::V2, Rules::V3][number as usize - 1];
-                    SignedQuery::of(&mut fields, rules).map(Box::new).map(FirstLine::Query)
+                    Question::of(&mut fields, rules).map(Box::new).map(FirstLine::Query)
                 }
                 Some(later @ 4..) => return Err(Reason::Rules(later)),
                 _ => None,

@@ -4,9 +4,11 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::question::SignedQuery;
+use super::coverage::LogCounts;
+use super::question::Question;
+use super::report::{Gap, Open, counted};
+use super::tally::{FieldCount, Tally};
 use crate::filter::{Field, Role};
-use crate::query::{FieldCount, Gap, LogCounts, Open, Tally, counted};
 use crate::readable::{line, show_key};
 
 /// What a log may lack, if the reader of a verdict accepts that.
@@ -43,20 +45,20 @@ impl Lack {
 
 /// What the pages of a query have found, and what their reader accepts.
 #[derive(Clone, Copy)]
-pub(super) struct Findings<'a> {
-    pub(super) asked: &'a SignedQuery,
-    pub(super) tally: &'a Tally,
-    pub(super) is_empty: bool,
-    pub(super) is_partial: bool,
-    pub(super) erased_results: u64,
-    pub(super) may_lack: &'a [Field],
-    pub(super) may_lack_in: &'a [(Lack, Option<String>)],
-    pub(super) accepts_erasures: bool,
+pub(crate) struct Findings<'a> {
+    pub(crate) asked: &'a Question,
+    pub(crate) tally: &'a Tally,
+    pub(crate) is_empty: bool,
+    pub(crate) is_partial: bool,
+    pub(crate) erased_results: u64,
+    pub(crate) may_lack: &'a [Field],
+    pub(crate) may_lack_in: &'a [(Lack, Option<String>)],
+    pub(crate) accepts_erasures: bool,
 }
 
 /// Why a signed result of this question, with these counts of all its pages, is inconclusive to a reader who accepts nothing.
-/// `is_empty` is that of [its notes](super::ResultNote::is_empty).
-pub fn gaps_of(asked: &SignedQuery, tally: &Tally, is_empty: bool) -> Vec<Gap> {
+/// `is_empty` is that of [its notes](crate::evidence::signed::ResultNote::is_empty).
+pub fn gaps_of(asked: &Question, tally: &Tally, is_empty: bool) -> Vec<Gap> {
     let findings = Findings {
         asked,
         tally,
@@ -71,7 +73,7 @@ pub fn gaps_of(asked: &SignedQuery, tally: &Tally, is_empty: bool) -> Vec<Gap> {
 }
 
 impl<'a> Findings<'a> {
-    pub(super) fn acceptable_fields(self) -> impl Iterator<Item = &'a FieldCount> {
+    pub(crate) fn acceptable_fields(self) -> impl Iterator<Item = &'a FieldCount> {
         let query = &self.asked.query;
         // If all versions lie outside the period, no name in the filter can change the answer.
         query.missing_fields(self.tally).filter(move |field| {
@@ -80,7 +82,7 @@ impl<'a> Findings<'a> {
     }
 
     /// The logs with such a lack, each with its count.
-    pub(super) fn logs_with(self, lack: Lack) -> impl Iterator<Item = (&'a str, u64)> {
+    pub(crate) fn logs_with(self, lack: Lack) -> impl Iterator<Item = (&'a str, u64)> {
         let logs = self.tally.coverage.logs().map(move |(at, log)| (at, lack.count_in(&log)));
         logs.filter_map(move |(at, count)| Some((self.asked.query.streams.get(at)?.keys(), count)))
             .filter(|(_, count)| *count > 0)
@@ -146,7 +148,7 @@ impl<'a> Findings<'a> {
                     || filter.doubt_of_no_result().is_some())
     }
 
-    pub(super) fn reasons(self) -> Vec<(Gap, String)> {
+    pub(crate) fn reasons(self) -> Vec<(Gap, String)> {
         let Findings { asked, tally, erased_results, accepts_erasures, .. } = self;
         let last_ms = asked.query.until_ms.map(|ms| ms.saturating_sub(1)).or(asked.query.from_ms);
         let partial = match (asked.undecided, self.is_partial) {
