@@ -68,8 +68,8 @@ pub use problem::{Outcome, Problem};
 pub use proof::WithProof;
 pub use proof::{HEADER_PROOF_LENGTH, HEADER_PROVE, Proof, ProofConsistency, ProofWanted};
 pub use query::{
-    HEADER_NOTE, QueryChart, QueryCounts, QueryEntry, QueryField, QueryGroups, QueryNote,
-    QueryPage, QueryProgress,
+    CARRY_LENGTH_MAX, HEADER_NOTE, QueryChart, QueryCounts, QueryEntry, QueryField, QueryGroups,
+    QueryNote, QueryPage, QueryProgress, QueryReason, QuerySummary,
 };
 pub use receipts::{EntryReceipt, ReceiptWanted, ReceiptsRequest, ReceiptsResponse};
 pub use search::{

@@ -54,6 +54,8 @@ targets! {
     erasure_entries => scribe_store::ledger::fuzzing::erasure_entries,
     /// An order's record of held values.
     held_record => scribe_node::node::erasing::fuzz_held_record,
+    /// The carry of a query.
+    query_carry => scribe_node::node::reading::carry::fuzz_query_carry,
     /// The body of an access entry.
     access_record => crate::access::fuzzing::access_record,
     /// The body of a sign-in entry.

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::io;
 
 use scribe_node::node::Node;
-use scribe_node::node::reading::query::{ListedVersions, PageWanted, simulated_page};
+use scribe_node::node::reading::query::{PageWanted, simulated_page};
 use scribe_proof::description::Descriptions;
 use scribe_proof::filter::{Filter, Rules};
-use scribe_proof::query::{Query, Session, Sessions, Tally};
+use scribe_proof::query::{Query, Question, Session, Sessions, Tally};
 use scribe_store::archive::local_reads::without_archive;
 use scribe_store::store::view::selecting::page::ColumnsDisagree;
 
@@ -70,15 +70,10 @@ pub fn compare(node: &Node, turn: u64, reads_archive: bool) -> Result<bool, Stri
         query.sessions = Sessions::new(vec![Session::new("6".to_owned(), 0)]).unwrap_or_default();
         query.from_ms = turn.is_multiple_of(2).then_some(1_000 * (MARCH_S + 200_000));
     }
-    let wanted = PageWanted {
-        prefix: PREFIX.to_owned(),
-        query,
-        limit,
-        listing: ListedVersions::Results,
-        has_chart: false,
-        newest_first: turn.is_multiple_of(3),
-        may_read_all: turn.is_multiple_of(5),
-    };
+    let mut question = Question::new(PREFIX.to_owned(), query);
+    question.oldest_first = !turn.is_multiple_of(3);
+    let wanted =
+        PageWanted { may_read_all: turn.is_multiple_of(5), ..PageWanted::new(question, limit) };
     let ask = || Some((answer(node, &wanted, false).ok()?, answer(node, &wanted, true)));
     match if reads_archive { ask() } else { without_archive(ask).flatten() } {
         Some((scanned, Ok(counted))) if counted != scanned => {

@@ -75,9 +75,9 @@ async fn change_access(node: &Node, changes: Vec<AccessChange>) -> Result<u64, A
 
 async fn signed_result(node: &Node) -> Option<TreeSize> {
     let proofs = &node.components().proofs;
-    let (at, as_of_ms) = proofs.horizon(None).await.ok()?;
+    let (at, as_of_ms) = node.components().reading.horizon(None).await.ok()?;
     let mut asked = scribe_proof::query::Question::default();
-    (asked.prefix, asked.at, asked.as_of_ms) = ("none/".to_owned(), at, as_of_ms);
+    (asked.prefix, asked.at, asked.as_of_ms) = ("none/".to_owned(), at.get(), as_of_ms);
     let part = proofs.signed_part(&asked, None).await.ok()?;
     let checkpoint = part.text.lines().find(|line| line.starts_with("{\"checkpoint\""))?;
     let size = checkpoint.split("\\n").nth(1)?.parse().ok()?;

@@ -1,15 +1,21 @@
 //! Queries by a filter, a page at a time. Nothing here is verified.
 
+use bytes::Bytes;
+use reqwest::Method;
+use reqwest::header::{CONTENT_TYPE, HeaderValue};
 use scribe_proof::field::{parse_time, show_time};
 use scribe_proof::filter::{Field, Filter, FilterError};
 use scribe_proof::query::{Groups, Query, Question, Report, Tally, TooManyValues};
 
-use super::search::{EvidenceParts, add_notes};
+use super::search::EvidenceParts;
 use super::{Call, Client, not_understood};
 use crate::code::ErrorCode;
 use crate::error::Error;
 use crate::retry::Safety;
-use crate::wire::{At, Problem, QueryPage, QueryProgress, QuerySession, StreamDescription};
+use crate::wire::{
+    At, CARRY_LENGTH_MAX, Problem, QueryPage, QueryProgress, QuerySession, QuerySummary,
+    StreamDescription,
+};
 
 /// Most entries of one page.
 const LIMIT_MAX: u64 = 1_000;
@@ -228,19 +234,22 @@ impl Client {
     /// ```
     pub fn query(&self, request: &QueryRequest) -> QueryPages {
         let mut report = Report::new(request.prefix.clone(), request.query.clone());
-        report.is_partial = true;
+        (report.is_partial, report.oldest_first) = (true, request.oldest_first);
         report.query.set_prefix(&request.prefix);
         (report.since, report.appended_since_ms) = (request.since, request.appended_since_ms);
         QueryPages {
             client: self.clone(),
             request: request.clone(),
             cursor: None,
+            carry: None,
+            has_summary: true,
             last: None,
             tree_size: None,
             progress: QueryProgress::default(),
             report,
             groups: Groups::default(),
             reasons: None,
+            summary: None,
         }
     }
 }
@@ -253,11 +262,14 @@ pub struct QueryPages {
     client: Client,
     pub(crate) request: QueryRequest,
     cursor: Option<String>,
+    carry: Option<Bytes>,
+    has_summary: bool,
     /// The index of the last entry of the pages so far.
     pub(crate) last: Option<u64>,
     tree_size: Option<u64>,
     progress: QueryProgress,
-    report: Report,
+    pub(crate) report: Report,
+    summary: Option<QuerySummary>,
     groups: Groups,
     reasons: Option<Vec<String>>,
 }
@@ -268,7 +280,14 @@ impl QueryPages {
     pub fn cursor(mut self, cursor: &str) -> Self {
         let (next, last) = cursor.split_once('.').unwrap_or((cursor, ""));
         self.cursor = (!next.is_empty()).then(|| next.to_owned());
-        self.last = last.parse().ok();
+        (self.last, self.carry) = (last.parse().ok(), None);
+        self.report.is_continued = self.cursor.is_some();
+        self
+    }
+
+    /// For a caller that needs only the pages' entries. Each request is then a `GET` without a carry, and the report counts nothing.
+    pub fn without_summary(mut self) -> Self {
+        self.has_summary = false;
         self
     }
 
@@ -290,8 +309,12 @@ impl QueryPages {
         Ok(Some(page))
     }
 
-    /// The counts of the pages so far, and [what they leave open](Report::open). All of it is unverified. After
-    /// the first page, its query has the descriptions of a described request.
+    /// The node's summary of the pages so far, with what they leave open; `None` before the first page. It is unverified.
+    pub fn summary(&self) -> Option<&QuerySummary> {
+        self.summary.as_ref()
+    }
+
+    /// The counts of that summary, with their question. After the first page, its query has the descriptions of a described request.
     pub fn report(&self) -> &Report {
         &self.report
     }
@@ -326,6 +349,10 @@ impl QueryPages {
         if let Some(cursor) = &self.cursor {
             call.query("cursor", cursor);
         }
+        if let Some(carry) = &self.carry {
+            (call.method, call.body) = (Method::POST, Some(carry.clone()));
+            call.headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/plain"));
+        }
         let page = self.client.call_json(&call, Safety::Read).await?;
         match self.broken_rule(&page, limit) {
             Some(rule) => Err(not_understood(&call, &rule)),
@@ -341,7 +368,7 @@ impl QueryPages {
         let has_size = self.tree_size.is_none_or(|size| size == page.tree_size)
             && !matches!(at, Some(At::Size(size)) if *size < page.tree_size);
         let told = self.query_of(page).filter(|told| self.request.has_zone_of(told));
-        let names = self.report.tally.fields.iter().map(|field| &field.name);
+        let has_carry = page.carry.as_ref().is_some_and(|it| it.len() <= CARRY_LENGTH_MAX);
         let rules = [
             (listed <= limit, "it has more entries than were asked for"),
             (limit == 0 || listed == counted, "its entries are not those that it counts"),
@@ -353,17 +380,21 @@ impl QueryPages {
                 "it has another period",
             ),
             (
-                self.tree_size.is_none() || names.eq(counts.fields.iter().map(|field| &field.name)),
-                "it counts other fields than the first page",
-            ),
-            (
                 told.as_ref()
                     .is_some_and(|told| self.tree_size.is_none() || *told == self.report.query),
                 "its descriptions, sessions or zone are missing, are invalid, or have changed",
             ),
             (
-                told.is_some_and(|told| tally_of(page, &told).is_some()),
-                "its coverage is missing or invalid",
+                !self.has_summary || page.summary.is_some(),
+                "it has no summary; hint: upgrade the node to 0.1.7 or later",
+            ),
+            (
+                !self.has_summary || told.is_some_and(|told| tally_of(page, &told).is_some()),
+                "the coverage of its summary is missing or invalid",
+            ),
+            (
+                !self.has_summary || page.next.is_none() || has_carry,
+                "it has a next page, and no carry of at most 16 MiB",
             ),
             (
                 page.streams.is_none() || query.is_described(),
@@ -392,28 +423,28 @@ impl QueryPages {
         Some(query)
     }
 
-    /// Counts a page, and moves on to the next.
+    /// Keeps the summary of a page, and moves on to the next.
     pub(crate) fn add(&mut self, page: &QueryPage) -> Result<(), Error> {
         // `fetch` has rejected a page without a valid query and tally.
         let query = self.query_of(page).unwrap_or_default();
-        let counts = tally_of(page, &query).unwrap_or_default();
         if let Some(groups) = &page.groups {
             // A node refuses in the same way if one result has too many.
             groups.add_to(&mut self.groups).map_err(|error| {
                 refusal(ErrorCode::InvalidArgument, error.to_string(), TooManyValues::HINT)
             })?;
         }
-        self.report.query = query;
-        if self.cursor.is_none() {
-            self.report.as_of_ms = Some(page.as_of_ms);
+        let report = &mut self.report;
+        if let Some(summary) = page.summary.as_ref().filter(|_| self.has_summary) {
+            report.tally = tally_of(page, &query).unwrap_or_default();
+            report.notes = summary.notes.iter().map(|note| note.text.clone()).collect();
+            (self.summary, self.carry) =
+                (Some(summary.clone()), page.carry.clone().map(Bytes::from));
         }
+        report.is_empty = page.empty && report.tally.results == 0 && report.tally.undecided() == 0;
+        (report.query, report.is_partial) = (query, page.next.is_some());
+        report.at = self.request.at.as_ref().map(|_| page.tree_size);
+        report.as_of_ms = Some(page.as_of_ms);
         self.reasons.clone_from(&page.reasons);
-        let Report { tally, is_empty, is_partial, .. } = &mut self.report;
-        tally.add(&counts);
-        *is_empty = page.empty && tally.results == 0 && tally.undecided() == 0;
-        *is_partial = page.next.is_some();
-        self.report.at = self.request.at.as_ref().map(|_| page.tree_size);
-        add_notes(&mut self.report.notes, page.notes.iter().map(String::as_str));
         self.cursor.clone_from(&page.next);
         self.last = page.entries.last().map(|found| found.entry.index).or(self.last);
         (self.tree_size, self.progress) = (Some(page.tree_size), page.progress);
@@ -421,14 +452,10 @@ impl QueryPages {
     }
 }
 
-/// All counts of a page, unless they are invalid.
+/// All counts of a page's summary, unless they are missing or invalid.
 fn tally_of(page: &QueryPage, query: &Query) -> Option<Tally> {
-    let mut tally = page.counts.tally();
-    if query.is_described() {
-        tally.coverage = page.coverage.as_ref()?.coverage(&query.streams)?;
-        tally.names = page.names.clone().unwrap_or_default().counts(&query.streams)?;
-    }
-    Some(tally)
+    let QuerySummary { counts, coverage, names, .. } = page.summary.as_ref()?;
+    counts.tally_with(coverage.as_ref(), names.as_ref(), query)
 }
 
 fn refusal(code: ErrorCode, detail: String, hint: &str) -> Error {

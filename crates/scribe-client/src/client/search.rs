@@ -163,7 +163,7 @@ pub struct EvidenceParts<'a> {
 }
 
 /// Adds the notes of a page to those of the earlier pages, each once.
-pub(super) fn add_notes<'a>(all: &mut Vec<String>, notes: impl Iterator<Item = &'a str>) {
+fn add_notes<'a>(all: &mut Vec<String>, notes: impl Iterator<Item = &'a str>) {
     const NOTES_MAX: usize = 100;
     for note in notes {
         if all.len() < NOTES_MAX && !all.iter().any(|known| known == note) {

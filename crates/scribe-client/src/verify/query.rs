@@ -4,7 +4,7 @@ use bytes::Bytes;
 use scribe_proof::description::Roles;
 use scribe_proof::field_index::covers;
 use scribe_proof::filter::{Content, Version};
-use scribe_proof::query::{EvaluatedVersion, Evaluator, Outcome, Report, Undecided};
+use scribe_proof::query::{EvaluatedVersion, Evaluator, Outcome, Report, Tally, Undecided};
 use scribe_proof::{Entry, Included, LeafKind};
 
 use super::reads::{Proved, milliseconds, not_asked, open};
@@ -12,7 +12,7 @@ use super::{IncludedValue, VerifyingClient, not_missing};
 use crate::client::{QueryPages, QueryRequest};
 use crate::erased::ErasedVersion;
 use crate::error::Error;
-use crate::wire::{At, BytesError, QueryCounts, QueryEntry, QueryProgress};
+use crate::wire::{At, BytesError, QueryEntry, QueryProgress};
 
 /// One result of a query, or one undecided version. It is in the ledger, and this client has applied the filter and the
 /// period to it.
@@ -65,7 +65,11 @@ impl VerifyingClient {
     /// The versions under a prefix that match a filter. Each result is verified, and so is that it matches. That none
     /// is missing, and all counts, are unverified.
     pub fn query(&self, request: &QueryRequest) -> VerifiedQuery {
-        VerifiedQuery { verifying: self.clone(), pages: self.client.query(request) }
+        VerifiedQuery {
+            verifying: self.clone(),
+            pages: self.client.query(request),
+            erased: Vec::new(),
+        }
     }
 }
 
@@ -76,6 +80,8 @@ impl VerifyingClient {
 pub struct VerifiedQuery {
     verifying: VerifyingClient,
     pages: QueryPages,
+    /// The versions that were erased after their page: why the node called each undecided, if it did, and why it is now.
+    erased: Vec<(Option<String>, Undecided)>,
 }
 
 impl VerifiedQuery {
@@ -85,7 +91,7 @@ impl VerifiedQuery {
     }
 
     /// The results of the next page, as [`QueryPages::next`] reads it. A version whose value is erased between the page
-    /// and its receipt is evaluated as an erased one: it may become undecided, and is then counted so.
+    /// and its receipt is evaluated as an erased one: it may become undecided, and the [report](Self::report) then counts it so.
     ///
     /// # Errors
     /// [`Error::Verification`], or as [`QueryPages::next`].
@@ -93,7 +99,7 @@ impl VerifiedQuery {
         let is_described = self.pages.request.query.is_described();
         // A described query is refused with "not found" if the ledger has no descriptions. That denies no entry.
         let refusal = |error: Error| if is_described { error } else { not_missing(error) };
-        let Some(mut page) = self.pages.fetch(limit).await.map_err(refusal)? else {
+        let Some(page) = self.pages.fetch(limit).await.map_err(refusal)? else {
             return Ok(None);
         };
         let keys = page.entries.iter().map(|told| told.entry.key_bytes().map_err(unexpected));
@@ -104,6 +110,7 @@ impl VerifiedQuery {
             (&self.pages.request, self.pages.query_of(&page).unwrap_or_default());
         let (mut evaluator, mut last, mut results) =
             (Evaluator::new(&query), self.pages.last, Vec::new());
+        let mut erased = Vec::new();
         for (proved, told) in proved.into_iter().zip(&page.entries) {
             let index = told.entry.index;
             expect_asked(request, &proved.0, last, page.tree_size)?;
@@ -119,7 +126,7 @@ impl VerifiedQuery {
             let is_erased_since =
                 matches!(version, QueryVersion::Erased(_)) && told.entry.erased_by.is_none();
             if let Some(reason) = undecided.filter(|_| is_erased_since) {
-                recount(&mut page.counts, told, reason);
+                erased.push((told.undecided.clone(), reason));
                 if !request.undecided {
                     continue;
                 }
@@ -134,6 +141,10 @@ impl VerifiedQuery {
             }
         }
         self.pages.add(&page)?;
+        self.erased.append(&mut erased);
+        for (told, reason) in &self.erased {
+            recount(&mut self.pages.report.tally, told.as_deref(), *reason);
+        }
         Ok(Some(results))
     }
 
@@ -203,8 +214,8 @@ fn expect_asked(
 }
 
 /// Moves a version from the count that its page gave it to that of the erased or the lost ones.
-fn recount(counts: &mut QueryCounts, told: &QueryEntry, reason: Undecided) {
-    let before = match told.undecided.as_deref() {
+fn recount(counts: &mut Tally, told: Option<&str>, reason: Undecided) {
+    let before = match told {
         None => &mut counts.results,
         Some(name) if name == Undecided::Untimed.name() => &mut counts.untimed,
         Some(_) => &mut counts.unreadable,

@@ -1,17 +1,19 @@
 //! The pages of a query must continue each other.
 
-use scribe_client::wire::{Problem, QueryPage};
+use scribe_client::wire::{Problem, QueryPage, QuerySummary};
 use scribe_client::{Client, Error, ErrorCode, QueryRequest};
-use scribe_proof::query::Open;
 use serde_json::{Value, json};
 
 use crate::server::{Response, Server};
 
-/// A page of a ledger with 100 entries that counts one result.
+/// A page of a ledger with 100 entries that counts one result. Its summary has one for each 40 entries.
 fn page(done: u64, next: Option<&str>) -> Value {
     let mut page = serde_json::to_value(QueryPage::default()).unwrap();
     (page["tree_size"], page["next"], page["as_of_ms"]) = (100.into(), next.into(), 1.into());
     (page["progress"], page["counts"]["results"]) = (json!({"done": done, "total": 100}), 1.into());
+    (page["summary"], page["carry"]) =
+        (json!(QuerySummary::default()), next.map(|_| "so-far").into());
+    page["summary"]["counts"]["results"] = (done / 40).into();
     page
 }
 
@@ -25,16 +27,22 @@ async fn serving(first: Value, second: Value) -> (Server, Client) {
 }
 
 #[tokio::test]
-async fn report_is_partial_until_the_last_page() {
-    let (server, client) = serving(page(40, Some("c")), page(100, None)).await;
-    let mut pages = client.query(&QueryRequest::new("t/", "-a:1").unwrap());
-    for open in [&[Open::Unproved, Open::Partial][..], &[Open::Unproved]] {
+async fn report_has_the_last_summary_and_the_carry_is_returned() {
+    let mut last = page(100, None);
+    last["summary"]["counts"]["results"] = 7.into();
+    let (server, client) = serving(page(40, Some("c")), last).await;
+    let request = QueryRequest::new("t/", "-a:1").unwrap();
+    let mut pages = client.query(&request);
+    for expected in [(1, true), (7, false)] {
         assert!(pages.next(0).await.unwrap().is_some());
-        assert_eq!(pages.report().open(), open);
+        assert_eq!((pages.report().tally.results, pages.report().is_partial), expected);
     }
     assert!(pages.next(0).await.unwrap().is_none());
-    assert_eq!(pages.report().tally.results, 2);
-    assert_eq!(server.targets()[1], "GET /v1/query?prefix=t%2F&filter=-a%3A1&limit=0&cursor=c");
+    let mut pages = client.query(&request).without_summary();
+    while pages.next(0).await.unwrap().is_some() {}
+    let later = "/v1/query?prefix=t%2F&filter=-a%3A1&limit=0&cursor=c";
+    let targets = server.targets();
+    assert_eq!([&targets[1], &targets[3]], [&format!("POST {later}"), &format!("GET {later}")]);
 }
 
 #[tokio::test]
@@ -56,6 +64,8 @@ async fn page_that_does_not_continue_the_last_is_refused_and_not_counted() {
         ("progress", json!({"done": 101, "total": 900}), 0, "no progress"),
         ("tree_size", json!(101), 0, "another tree size"),
         ("until_ms", json!(5), 0, "another period"),
+        ("summary", json!(null), 0, "no summary"),
+        ("carry", json!(null), 0, "no carry"),
         ("entries", json!([]), 10, "not those that it counts"),
     ] {
         let mut second = page(80, Some("d"));

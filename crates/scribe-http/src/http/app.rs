@@ -157,10 +157,14 @@ pub(crate) async fn read_size(
     consistency: Consistency,
     fields: &HeaderMap,
 ) -> Result<TreeSize, ApiError> {
-    if let Some(index) = min_index(fields)? {
-        wait_applied(app, index).await?;
-    }
-    app.node.components().reading.read_size(at, consistency).await.map_err(|error| match error {
+    wait_min_index(app, fields).await?;
+    let size = app.node.components().reading.read_size(at, consistency).await;
+    size.map_err(|error| refusal_of_size(app, error))
+}
+
+/// For an error in finding the size that a read sees.
+pub(crate) fn refusal_of_size(app: &App, error: ReadError) -> ApiError {
+    match error {
         ReadError::BeyondTree { asked, size } => {
             ApiError::beyond_end(&app.node, format!("at is tree size {asked}"), size)
         }
@@ -168,7 +172,14 @@ pub(crate) async fn read_size(
             ApiError::beyond(&app.node, detail, app.node.base().applied_size())
         }
         other => other.into(),
-    })
+    }
+}
+
+pub(crate) async fn wait_min_index(app: &App, fields: &HeaderMap) -> Result<(), ApiError> {
+    match min_index(fields)? {
+        Some(index) => wait_applied(app, index).await,
+        None => Ok(()),
+    }
 }
 
 pub(crate) async fn wait_applied(app: &App, index: LeafIndex) -> Result<(), ApiError> {

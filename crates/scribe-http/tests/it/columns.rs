@@ -10,7 +10,8 @@ use scribe_client::wire::{QueryPage, StreamDescription};
 use scribe_node::node::{AppendError, Change, Node, NodeOptions, metrics};
 use scribe_proof::description::LIST_KEY;
 use scribe_proof::erasure::{Action, Keys};
-use scribe_proof::query::Tally;
+use scribe_proof::filter::Filter;
+use scribe_proof::query::{Query, Tally};
 use scribe_store::archive::keyring::{ArchiveKey, Keyring};
 use scribe_store::store::view::index::IndexKind;
 use scribe_store::world::World;
@@ -68,13 +69,14 @@ fn sum_of(pages: Vec<QueryPage>) -> Answer {
     let mut all = Answer::default();
     for page in pages {
         all.indexes.extend(page.entries.iter().map(|listed| listed.entry.index));
-        let mut tally = page.counts.tally();
-        if let Some((streams, coverage)) = page.streams.zip(page.coverage) {
-            let streams = StreamDescription::validate(&streams).unwrap();
-            tally.coverage = coverage.coverage(&streams).unwrap();
-            tally.names = page.names.unwrap_or_default().counts(&streams).unwrap();
+        let mut query = Query::default();
+        if let Some(streams) = &page.streams {
+            query = Query::new(Filter::parse_described("").unwrap());
+            query.streams = StreamDescription::validate(streams).unwrap();
         }
-        all.tally.add(&tally);
+        all.tally.add(
+            &page.counts.tally_with(page.coverage.as_ref(), page.names.as_ref(), &query).unwrap(),
+        );
         for group in page.groups.into_iter().flat_map(|groups| groups.values) {
             *all.groups.entry(group.value).or_default() += group.count;
         }

@@ -35,6 +35,7 @@ mod http_tiles;
 mod http_tls;
 mod http_watch;
 mod migrated_tables;
+mod query_summary;
 mod retries;
 mod search;
 mod search_erasure;

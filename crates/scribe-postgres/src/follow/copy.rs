@@ -249,9 +249,14 @@ async fn advise_of_stored_secrets(connector: &Connector<'_>, table: &Table, belo
     let mut terms = Vec::new();
     for term in names.into_iter().map(|name| format!("{}:*", Field::Path(name.clone()))) {
         let is_stored = async {
-            let mut pages = connector.client.query(&QueryRequest::new(&prefix, &term)?);
-            while pages.report().tally.results == 0 && pages.next(1).await?.is_some() {}
-            Ok::<_, scribe_client::Error>(pages.report().tally.results > 0)
+            let request = QueryRequest::new(&prefix, &term)?;
+            let mut pages = connector.client.query(&request).without_summary();
+            while let Some(page) = pages.next(1).await? {
+                if !page.entries.is_empty() {
+                    return Ok(true);
+                }
+            }
+            Ok::<_, scribe_client::Error>(false)
         };
         // An unneeded term matches nothing, so it does no harm.
         let is_stored = is_stored.await.unwrap_or(true);

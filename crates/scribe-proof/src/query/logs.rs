@@ -61,6 +61,11 @@ fn listed(mut items: Vec<String>, conjunction: &str) -> String {
 }
 
 impl Report {
+    /// Whether the counts are those of all pages.
+    pub fn is_whole(&self) -> bool {
+        !self.is_partial && !self.is_continued && self.as_of_ms.is_some()
+    }
+
     /// The whole days or months of the time range that the query covers. Without a beginning, they begin with the first event.
     pub fn calendar_range(&self) -> Range<u32> {
         let (query, coverage) = (&self.query, &self.tally.coverage);
@@ -78,7 +83,7 @@ impl Report {
     /// The logs of a described query. There are none unless all its pages are counted: the others could fill any silence.
     pub fn logs(&self) -> Vec<LogSummary> {
         let (query, coverage) = (&self.query, &self.tally.coverage);
-        if self.is_partial || self.as_of_ms.is_none() || query.filter.rules() < Rules::V3 {
+        if !self.is_whole() || query.filter.rules() < Rules::V3 {
             return Vec::new();
         }
         let all = self.calendar_range();
@@ -195,7 +200,7 @@ impl Report {
         let NameCounts { actors, session, text, .. } = &self.tally.names;
         let is_whole =
             |(actor, _): (&String, u64)| actor.len() + char::MAX_LEN_UTF8 < SHOWN_LENGTH_MAX;
-        let has_all_actors = !self.is_partial && !actors.has_more() && actors.iter().all(is_whole);
+        let has_all_actors = self.is_whole() && !actors.has_more() && actors.iter().all(is_whole);
         self.person().filter(|_| has_all_actors && actors.iter().len() > 0)?;
         let asked = AskedNames::of(&self.query.filter).all.into_iter();
         let unused = asked.filter(|name| !actors.iter().any(|it| name.matches(it.0.as_bytes())));

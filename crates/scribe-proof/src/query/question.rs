@@ -31,6 +31,11 @@ pub struct Question {
 }
 
 impl Question {
+    /// Of all entries, oldest first, for a caller that chooses the leaves itself.
+    pub fn new(prefix: String, query: Query) -> Question {
+        Question { prefix, query, at: u64::MAX, oldest_first: true, ..Question::default() }
+    }
+
     /// The keys of its prefix.
     pub fn keys(&self) -> Keys {
         Keys::of_name(&self.prefix)

@@ -1,4 +1,5 @@
-//! Decides whether a result is conclusive. Every verifier, and the last page of an unsigned query, calls this.
+//! Decides whether a result is conclusive. Every verifier calls this, and so does a node for the summary of an unsigned query.
+//! Clients only pass on the codes and the words, so a new reason needs no change in them.
 
 use alloc::format;
 use alloc::string::String;
@@ -6,10 +7,51 @@ use alloc::vec::Vec;
 
 use super::coverage::LogCounts;
 use super::question::Question;
-use super::report::{Gap, Open, counted};
+use super::report::{Report, counted};
 use super::tally::{FieldCount, Tally};
 use crate::filter::{Field, Role};
 use crate::readable::{line, show_key};
+
+/// A reason why a [signed result](crate::evidence::signed) is not conclusive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Gap {
+    /// The file has stopped at its limit, or lists the undecided versions.
+    Partial,
+    /// Nothing was written under the prefix. It may be mistyped.
+    Empty,
+    /// No event of the period has one of the fields, which may be mistyped, or some event lacks a role.
+    MissingField,
+    /// Some versions could be results, too.
+    Undecided,
+    /// The query's period ends after the time up to which the file covers the ledger.
+    Later,
+    /// A result is erased or lost.
+    ErasedResult,
+    /// The filter has a [doubt](crate::filter::Filter::doubts), or some events have its word only in a name.
+    Doubt,
+    /// A source has recorded that lines of a stream may be lost.
+    RecordedGap,
+    /// A session was opened under an asked name, and the query does not follow it.
+    UnlistedSession,
+}
+
+impl Gap {
+    /// Its code in JSON.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Gap::Partial => "partial",
+            Gap::Empty => "empty",
+            Gap::MissingField => "missing_field",
+            Gap::Undecided => "undecided",
+            Gap::Later => "later",
+            Gap::ErasedResult => "erased_result",
+            Gap::Doubt => "doubt",
+            Gap::RecordedGap => "recorded_gap",
+            Gap::UnlistedSession => "unlisted_session",
+        }
+    }
+}
 
 /// What a log may lack, if the reader of a verdict accepts that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,20 +98,74 @@ pub(crate) struct Findings<'a> {
     pub(crate) accepts_erasures: bool,
 }
 
-/// Why a signed result of this question, with these counts of all its pages, is inconclusive to a reader who accepts nothing.
-/// `is_empty` is that of [its notes](crate::evidence::signed::ResultNote::is_empty).
-pub fn gaps_of(asked: &Question, tally: &Tally, is_empty: bool) -> Vec<Gap> {
+/// Why a signed result of this question, with these counts, is inconclusive to a reader who accepts nothing. Each reason comes
+/// with a clause. `is_empty` is that of [its notes](crate::evidence::signed::ResultNote::is_empty), and `is_partial` says that the
+/// counts leave out some pages.
+pub fn reasons_of(
+    asked: &Question,
+    tally: &Tally,
+    is_empty: bool,
+    is_partial: bool,
+) -> Vec<(Gap, String)> {
     let findings = Findings {
         asked,
         tally,
         is_empty,
-        is_partial: false,
+        is_partial,
         erased_results: tally.erased_results,
         may_lack: &[],
         may_lack_in: &[],
         accepts_erasures: false,
     };
-    findings.reasons().into_iter().map(|(gap, _)| gap).collect()
+    findings.reasons()
+}
+
+/// The codes of all that may hide a result from an unsigned query with this report and these reasons. Unlike the reasons, they
+/// excuse no missing field and no undecided version.
+pub fn open_codes(report: &Report, reasons: &[(Gap, String)]) -> Vec<&'static str> {
+    let counted = [
+        (Gap::Partial, !report.is_whole()),
+        (Gap::Empty, report.is_empty),
+        (Gap::MissingField, report.query.missing_fields(&report.tally).next().is_some()),
+        (Gap::Undecided, report.tally.undecided() > 0),
+    ];
+    // These three hide no version that the ledger has and the filter matches.
+    let others = reasons.iter().map(|(gap, _)| *gap).filter(|gap| {
+        counted.iter().all(|it| it.0 != *gap)
+            && !matches!(gap, Gap::Later | Gap::ErasedResult | Gap::Doubt)
+    });
+    let all = counted.iter().filter(|it| it.1).map(|it| it.0).chain(others);
+    core::iter::once("unproved").chain(all.map(Gap::name)).collect()
+}
+
+impl Tally {
+    /// The counts on which it depends whether a result is conclusive. Undecided versions are `untimed` or `early` here.
+    fn deciding_counts(&mut self) -> impl Iterator<Item = &mut u64> {
+        let Tally {
+            results, events, untimed, early, ahead, in_names, erased_results, gaps, ..
+        } = self;
+        let own = [results, events, untimed, early, ahead, in_names, erased_results, gaps];
+        let of_fields = self.fields.iter_mut().flat_map(|it| [&mut it.events, &mut it.objects]);
+        own.into_iter().chain([&mut self.names.unlisted_sessions]).chain(of_fields)
+    }
+
+    /// Which of the counts that decide a verdict are above 0, one byte each. A cursor carries this from page to page.
+    #[doc(hidden)]
+    pub fn outline(&self) -> Vec<u8> {
+        let mut tally =
+            Tally { untimed: self.undecided().saturating_sub(self.early), ..self.clone() };
+        tally.deciding_counts().map(|count| u8::from(*count > 0)).collect()
+    }
+
+    /// Adds the [outline](Self::outline) of earlier pages. The sum has the verdict of all pages, but not their counts.
+    #[doc(hidden)]
+    pub fn add_outline(&mut self, outline: &[u8]) {
+        let early = self.early;
+        self.deciding_counts()
+            .zip(outline)
+            .for_each(|(count, is_set)| *count += u64::from(*is_set > 0));
+        self.untimed += self.early - early;
+    }
 }
 
 impl<'a> Findings<'a> {
@@ -189,10 +285,10 @@ impl<'a> Findings<'a> {
             });
         let when = |applies: bool, reason: &str| applies.then(|| reason.into());
         [
-            (Gap::Query(Open::Partial), partial.map(String::from)),
-            (Gap::Query(Open::Empty), empty.map(String::from)),
-            (Gap::Query(Open::MissingField), self.missing_field_reason()),
-            (Gap::Query(Open::Undecided), undecided.map(String::from)),
+            (Gap::Partial, partial.map(String::from)),
+            (Gap::Empty, empty.map(String::from)),
+            (Gap::MissingField, self.missing_field_reason()),
+            (Gap::Undecided, undecided.map(String::from)),
             (Gap::Later, when(last_ms > Some(asked.as_of_ms), "the time range had not yet ended")),
             (Gap::ErasedResult, erased),
             (Gap::Doubt, when(self.is_in_doubt(), "the filter may not do what you intended")),

@@ -5,6 +5,7 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use super::conditions::Query;
+use super::question::Question;
 use super::tally::{FieldCount, Tally};
 use crate::field::show_time;
 use crate::filter::{Field, Rules};
@@ -24,67 +25,6 @@ pub(super) const MONTHS: [&str; 12] = [
     "November",
     "December",
 ];
-
-/// A reason why a query may lack an event that its reader wants.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Open {
-    /// That no result is missing is unverified.
-    Unproved,
-    /// The query has stopped before its last page.
-    Partial,
-    /// Nothing was written under the prefix. It may be mistyped.
-    Empty,
-    /// No event of the period has one of the fields. It may be mistyped.
-    MissingField,
-    /// Some versions could be results, too.
-    Undecided,
-}
-
-impl Open {
-    /// Its name in JSON, and in all clients.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Open::Unproved => "unproved",
-            Open::Partial => "partial",
-            Open::Empty => "empty",
-            Open::MissingField => "missing_field",
-            Open::Undecided => "undecided",
-        }
-    }
-}
-
-/// A reason why a [signed result](crate::evidence::signed) is not conclusive.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Gap {
-    /// The query leaves this open.
-    Query(Open),
-    /// The query's period ends after the time up to which the file covers the ledger.
-    Later,
-    /// A result is erased or lost.
-    ErasedResult,
-    /// The filter has a [doubt](crate::filter::Filter::doubts), or some events have its word only in a name.
-    Doubt,
-    /// A source has recorded that lines of a stream may be lost.
-    RecordedGap,
-    /// A session was opened under an asked name, and the query does not follow it.
-    UnlistedSession,
-}
-
-impl Gap {
-    /// Its name in JSON.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Gap::Query(open) => open.name(),
-            Gap::Later => "later",
-            Gap::ErasedResult => "erased_result",
-            Gap::Doubt => "doubt",
-            Gap::RecordedGap => "recorded_gap",
-            Gap::UnlistedSession => "unlisted_session",
-        }
-    }
-}
 
 /// A summary or a verdict in words.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -109,7 +49,7 @@ impl Summary {
 }
 
 /// What a query found, and what it leaves open.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Report {
     /// One key, all keys under a name that ends in `/`, or all keys if it is empty.
@@ -122,13 +62,17 @@ pub struct Report {
     pub is_empty: bool,
     /// Whether the query has stopped before its last page.
     pub is_partial: bool,
+    /// Whether the counts leave out the pages before a cursor.
+    pub is_continued: bool,
+    /// Whether the pages begin with the oldest entry.
+    pub oldest_first: bool,
     /// The first leaf index that counts, if the user has named one.
     pub since: Option<u64>,
     /// Likewise, the first ledger time.
     pub appended_since_ms: Option<u64>,
     /// The tree size that counts, if the user has named a size or a time.
     pub at: Option<u64>,
-    /// The ledger's time up to which the counts cover it; `None` if they leave out the first pages.
+    /// The ledger's time up to which the counts cover it; `None` before the first page.
     pub as_of_ms: Option<u64>,
     /// What the node has told the user beside the counts.
     pub notes: Vec<String>,
@@ -137,37 +81,37 @@ pub struct Report {
 impl Report {
     /// Of a query that has counted nothing yet.
     pub fn new(prefix: String, query: Query) -> Report {
-        Report {
-            prefix,
-            query,
-            tally: Tally::default(),
-            is_empty: false,
-            is_partial: false,
-            since: None,
-            appended_since_ms: None,
-            at: None,
-            as_of_ms: None,
-            notes: Vec::new(),
-        }
+        Report { prefix, query, ..Report::default() }
     }
 
-    /// What the query leaves open.
-    pub fn open(&self) -> Vec<Open> {
-        [
-            (Open::Unproved, true),
-            (Open::Partial, self.is_partial),
-            (Open::Empty, self.is_empty),
-            (Open::MissingField, self.query.missing_fields(&self.tally).next().is_some()),
-            (Open::Undecided, self.tally.undecided() > 0),
-        ]
-        .into_iter()
-        .filter_map(|(open, applies)| applies.then_some(open))
-        .collect()
+    /// Of a question with these counts.
+    pub fn of(question: &Question, tally: Tally) -> Report {
+        let Question { prefix, query, since, appended_since_ms, as_of_ms, oldest_first, .. } =
+            question.clone();
+        let (as_of_ms, unset) = (Some(as_of_ms), Report::new(prefix, query));
+        Report { tally, since, appended_since_ms, as_of_ms, oldest_first, ..unset }
     }
 
-    /// The [summary](Self::summary), line by line.
+    /// The [summary](Self::summary) of an unsigned query, line by line.
     pub fn sentences(&self, lister: &str) -> Vec<String> {
-        self.summary(lister).lines()
+        let mut summary = self.summary(lister);
+        if let gaps @ 1.. = self.tally.gaps {
+            let gaps = counted(gaps, "gap");
+            summary.tail.push(format!("A source has recorded {gaps}, so events may be missing."));
+        }
+        summary.lines()
+    }
+
+    /// Those of the sentences that point to a mistyped prefix or field.
+    pub fn warnings(&self) -> Vec<String> {
+        if self.is_continued {
+            // The pages before the cursor may have had the fields that the others lack.
+            Vec::new()
+        } else if self.is_empty {
+            self.own_summary("").head
+        } else {
+            self.fields(self.query.missing_fields(&self.tally))
+        }
     }
 
     /// First the results, then each log's coverage, then the undecided versions, the fields and the names. `lister` is what lists
@@ -190,7 +134,7 @@ impl Report {
             return Summary { head, ..Summary::default() };
         }
         let mut tail = Vec::from_iter(self.undecided(lister));
-        tail.extend(self.fields());
+        tail.extend(self.fields(self.tally.fields.iter().filter(|it| self.is_notable(it))));
         tail.extend(self.query.filter.notes());
         tail.extend((self.tally.in_names > 0).then(|| Tally::IN_NAMES.into()));
         tail.extend(self.zone());
@@ -246,16 +190,23 @@ impl Report {
             self.since.map(|index| format!("since index {}", grouped(index))),
             self.appended_since_ms.map(|ms| format!("appended since {}", moment(ms))),
             self.at.map(|size| format!("below index {}", grouped(size))),
+            self.is_continued.then(|| "after the cursor".into()),
         ];
         if bounds.iter().any(Option::is_some) {
             let bounds = Vec::from_iter(bounds.into_iter().flatten()).join(" and ");
             text += &format!(", among the entries {bounds}");
         }
         let ways = self.ways().map(|ways| format!(": {ways}")).unwrap_or_default();
-        match self.is_partial {
-            true => format!("{text} so far{ways}. The query stopped early, so there may be more."),
-            false => format!("{text}{ways}."),
+        if !self.is_partial {
+            return format!("{text}{ways}.");
         }
+        // Results are often shown by event time, so a reader would take them for the latest events.
+        let kept = match (tally.results > 0 && !self.is_continued, self.oldest_first) {
+            (false, _) => "",
+            (true, false) => " It kept the entries that were appended last.",
+            (true, true) => " It kept the entries that were appended first.",
+        };
+        format!("{text} so far{ways}. The query stopped early, so there may be more.{kept}")
     }
 
     fn undecided(&self, lister: &str) -> Option<String> {
@@ -287,7 +238,7 @@ impl Report {
         })
     }
 
-    fn fields(&self) -> Vec<String> {
+    fn fields<'a>(&self, fields: impl Iterator<Item = &'a FieldCount>) -> Vec<String> {
         let events = self.tally.events;
         let (among, of_all) = match (self.is_partial, self.query.has_period()) {
             (true, _) => (" read so far", format!("the {} read so far", counted(events, "event"))),
@@ -317,13 +268,16 @@ impl Report {
                 count => format!("“{name}” is in {} of {of_all}.{object}", grouped(count)),
             }
         };
-        let is_notable = |field: &&FieldCount| match self.query.parse_field(&field.name) {
+        fields.map(sentence).collect()
+    }
+
+    fn is_notable(&self, field: &FieldCount) -> bool {
+        match self.query.parse_field(&field.name) {
             Ok(Field::Role(_)) => field.objects > 0,
             // The sentence about undecided versions covers it.
             Ok(Field::Time) => false,
-            _ => field.events < events,
-        };
-        self.tally.fields.iter().filter(is_notable).map(sentence).collect()
+            _ => field.events < self.tally.events,
+        }
     }
 }
 

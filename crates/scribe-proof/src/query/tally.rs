@@ -127,34 +127,6 @@ impl Tally {
         }
     }
 
-    /// The counts on which it depends whether a result is conclusive. Undecided versions are `untimed` or `early` here.
-    fn deciding_counts(&mut self) -> impl Iterator<Item = &mut u64> {
-        let Tally {
-            results, events, untimed, early, ahead, in_names, erased_results, gaps, ..
-        } = self;
-        let own = [results, events, untimed, early, ahead, in_names, erased_results, gaps];
-        let of_fields = self.fields.iter_mut().flat_map(|it| [&mut it.events, &mut it.objects]);
-        own.into_iter().chain([&mut self.names.unlisted_sessions]).chain(of_fields)
-    }
-
-    /// Which of the counts that decide a verdict are above 0, one byte each. A cursor carries this from page to page.
-    #[doc(hidden)]
-    pub fn outline(&self) -> Vec<u8> {
-        let mut tally =
-            Tally { untimed: self.undecided().saturating_sub(self.early), ..self.clone() };
-        tally.deciding_counts().map(|count| u8::from(*count > 0)).collect()
-    }
-
-    /// Adds the [outline](Self::outline) of earlier pages. The sum has the verdict of all pages, but not their counts.
-    #[doc(hidden)]
-    pub fn add_outline(&mut self, outline: &[u8]) {
-        let early = self.early;
-        self.deciding_counts()
-            .zip(outline)
-            .for_each(|(count, is_set)| *count += u64::from(*is_set > 0));
-        self.untimed += self.early - early;
-    }
-
     /// The versions that could be results, too.
     pub fn undecided(&self) -> u64 {
         [self.lost, self.erased, self.unreadable, self.untimed]

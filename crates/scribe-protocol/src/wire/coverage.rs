@@ -1,7 +1,12 @@
 //! What a page of a described query says about its logs, its names and its sessions.
 
+use std::ops::Range;
+
 use scribe_proof::description::Descriptions;
-use scribe_proof::query::{CalendarUnit, Coverage, LogCounts, NameCounts, Session, Sessions};
+use scribe_proof::filter::Role;
+use scribe_proof::query::{
+    CalendarUnit, Coverage, LogCounts, NameCounts, Query, Report, Session, Sessions,
+};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -15,13 +20,17 @@ pub struct QueryGroup {
     pub count: u64,
 }
 
-/// What each log holds in the time range, whatever the filter. A client adds up the counts of all pages, and unites their runs.
+/// What each log holds in the time range, whatever the filter.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct QueryCoverage {
     /// What `runs` count: `day`, or `month` if all logs together have events on over 100,000 days, or else `none`.
     pub unit: String,
-    /// The logs with a count above 0.
+    /// In a summary that is not partial: the first and the number of the whole days or months that the query covers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<u32>>)]
+    pub period: Option<(u32, u32)>,
+    /// The logs, sorted by their keys. Outside a summary, only those with a count above 0.
     pub logs: Vec<LogCoverage>,
 }
 
@@ -48,6 +57,10 @@ pub struct LogCoverage {
     /// When it has `events`: ascending pairs of a first UTC day or month, counted from 0 in January 1970, and a length.
     #[schema(value_type = Vec<Vec<u32>>)]
     pub runs: Vec<(u32, u32)>,
+    /// In a summary that is not partial: the first of the longest runs of whole days or months without an event, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<u32>>)]
+    pub silence: Option<(u32, u32)>,
 }
 
 /// The number of events without each role.
@@ -62,7 +75,7 @@ pub struct LackingRoles {
     pub object: u64,
 }
 
-/// How the events of one page have the names of `@who:` and `@object:`.
+/// How the events have the names of `@who:` and `@object:`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct QueryNames {
@@ -108,13 +121,17 @@ fn keys_at(streams: &Descriptions, position: usize) -> String {
     streams.get(position).map_or("", |it| it.keys()).to_owned()
 }
 
+fn first_and_length(run: &Range<u32>) -> (u32, u32) {
+    (run.start, run.end - run.start)
+}
+
 fn position_of(streams: &Descriptions, keys: &str) -> Option<usize> {
     streams.position_of(keys.as_bytes()).filter(|at| streams[*at].keys() == keys)
 }
 
 impl LogCoverage {
     /// A log from its parts.
-    pub fn new(keys: String, counts: LogCounts, runs: &[std::ops::Range<u32>]) -> LogCoverage {
+    pub fn new(keys: String, counts: LogCounts, runs: &[Range<u32>]) -> LogCoverage {
         let LogCounts {
             results,
             events,
@@ -125,9 +142,20 @@ impl LogCoverage {
             lacking: [who, what, object],
             ..
         } = counts;
-        let runs = runs.iter().map(|run| (run.start, run.end - run.start)).collect();
+        let runs = runs.iter().map(first_and_length).collect();
         let lacking = LackingRoles { who, what, object };
-        LogCoverage { keys, results, events, untimed, erased, gaps, others, lacking, runs }
+        LogCoverage {
+            keys,
+            results,
+            events,
+            untimed,
+            erased,
+            gaps,
+            others,
+            lacking,
+            runs,
+            silence: None,
+        }
     }
 }
 
@@ -135,14 +163,27 @@ impl QueryCoverage {
     /// The coverage of a query with these descriptions.
     pub fn new(coverage: &Coverage, streams: &Descriptions) -> QueryCoverage {
         let log = |(at, counts)| LogCoverage::new(keys_at(streams, at), counts, &coverage.runs(at));
+        let unit = coverage.unit().name().to_owned();
+        QueryCoverage { unit, period: None, logs: coverage.logs().map(log).collect() }
+    }
+
+    pub(super) fn of_report(report: &Report) -> QueryCoverage {
+        let coverage = &report.tally.coverage;
+        // A report that is not whole has no logs, and so no silences.
+        let mut silences = report.logs().into_iter().map(|log| log.silence);
+        let logs = report.query.streams.iter().enumerate().filter(|(_, it)| !it.is_ignored());
+        let logs = logs.map(|(at, it)| LogCoverage {
+            silence: silences.next().flatten().as_ref().map(first_and_length),
+            ..LogCoverage::new(it.keys().to_owned(), coverage.counts(at), &coverage.runs(at))
+        });
         QueryCoverage {
             unit: coverage.unit().name().to_owned(),
-            logs: coverage.logs().map(log).collect(),
+            period: report.is_whole().then(|| first_and_length(&report.calendar_range())),
+            logs: logs.collect(),
         }
     }
 
-    /// The same counts, to add them up. `None` if they contradict each other, or name another log.
-    pub fn coverage(&self, streams: &Descriptions) -> Option<Coverage> {
+    pub(super) fn coverage(&self, streams: &Descriptions) -> Option<Coverage> {
         let mut coverage = Coverage::new(CalendarUnit::parse(&self.unit)?);
         for log in &self.logs {
             let mut counts = LogCounts::default();
@@ -153,7 +194,10 @@ impl QueryCoverage {
             let runs = Vec::from_iter(
                 log.runs.iter().map(|(first, length)| *first..first.saturating_add(*length)),
             );
-            coverage.insert(position_of(streams, &log.keys)?, counts, &runs)?;
+            let position = position_of(streams, &log.keys)?;
+            if counts != LogCounts::default() {
+                coverage.insert(position, counts, &runs)?;
+            }
         }
         Some(coverage)
     }
@@ -174,8 +218,13 @@ impl QueryNames {
         QueryNames { whole, last_part, session, text, unlisted_sessions, actors, mentions }
     }
 
-    /// The same counts, to add them up. `None` if they name another log.
-    pub fn counts(&self, streams: &Descriptions) -> Option<NameCounts> {
+    /// The counts of a query, if its filter has a name.
+    pub fn if_asked(names: &NameCounts, query: &Query) -> Option<QueryNames> {
+        let has_names = Role::ALL.iter().any(|role| !query.names(*role).is_empty());
+        has_names.then(|| QueryNames::new(names, &query.streams))
+    }
+
+    pub(super) fn counts(&self, streams: &Descriptions) -> Option<NameCounts> {
         let mut names = NameCounts::default();
         (names.whole, names.last_part, names.session) = (self.whole, self.last_part, self.session);
         (names.text, names.unlisted_sessions) = (self.text, self.unlisted_sessions);

@@ -1,6 +1,8 @@
-//! The pages of `GET /v1/query`.
+//! The pages of `/v1/query`.
 
-use scribe_proof::query::{FieldCount, Groups, Tally, TooManyValues};
+use scribe_proof::query::{
+    FieldCount, Gap, Groups, Query, Report, Tally, TooManyValues, open_codes,
+};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -11,7 +13,10 @@ use super::description::{EventRoles, StreamDescription, StreamZone};
 /// The header with the notes on one part of a signed result: percent-encoded UTF-8, with a line feed between two notes.
 pub const HEADER_NOTE: &str = "scribe-note";
 
-/// Response to `GET /v1/query`. Counts, groups and chart are of this page alone: the client adds them up.
+/// The maximum length of [`QueryPage::carry`], in bytes.
+pub const CARRY_LENGTH_MAX: usize = 16 << 20;
+
+/// Response to `/v1/query`. Its `summary` covers the pages so far. Its other counts, groups and chart are of this page alone.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct QueryPage {
@@ -19,6 +24,13 @@ pub struct QueryPage {
     pub entries: Vec<QueryEntry>,
     /// The next page's `cursor`; `null` at the end. A page may be empty and still have one.
     pub next: Option<String>,
+    /// With `next`: the body of the `POST` for that page, whose `summary` then includes this one. It is opaque, and has at most
+    /// 16 MiB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub carry: Option<String>,
+    /// What the pages so far have found. A node before 0.1.7 sends none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub summary: Option<QuerySummary>,
     /// All pages speak of so many entries.
     pub tree_size: u64,
     /// The first millisecond of the period, if it has a beginning.
@@ -63,10 +75,73 @@ pub struct QueryPage {
     /// The same notes as `notes`, each with a code.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub coded_notes: Vec<QueryNote>,
-    /// Only on the last page: why a signed result of the whole query would be inconclusive. The codes are `partial`, `empty`,
-    /// `missing_field`, `undecided`, `later`, `erased_result`, `doubt`, `recorded_gap` and `unlisted_session`; more may be added.
+    /// Only on the last page: the codes of the reasons why a signed result of the whole query would be inconclusive. They also
+    /// cover the pages before a cursor. `docs/format-results.md` lists them; more may be added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reasons: Option<Vec<String>>,
+}
+
+/// What the pages of a query have found so far. It does not depend on where they end.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct QuerySummary {
+    /// Whether a page is left, or the query began at a cursor without a carry.
+    pub partial: bool,
+    /// The sums of the pages' counts.
+    pub counts: QueryCounts,
+    /// The fields that no event has, which may be mistyped, and the roles that some event lacks.
+    pub missing_fields: Vec<String>,
+    /// Why a result may be missing: `unproved`, and then codes of reasons.
+    pub open: Vec<String>,
+    /// Why a signed result with these counts would be inconclusive.
+    pub reasons: Vec<QueryReason>,
+    /// The notes.
+    pub notes: Vec<QueryNote>,
+    /// The sentences that point to a mistyped prefix or field. There are none if the query began at a cursor without a carry.
+    pub warnings: Vec<String>,
+    /// All of it in words, line by line, as `scribe query` prints it.
+    pub sentences: Vec<String>,
+    /// With `described`: each log that is not ignored, even without events.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub coverage: Option<QueryCoverage>,
+    /// If a described filter has a name: how the events have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub names: Option<QueryNames>,
+}
+
+/// A reason why a signed result is inconclusive.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct QueryReason {
+    /// One of the codes in `docs/format-results.md`; more may be added.
+    pub code: String,
+    /// A clause for the user, without a capital or a full stop.
+    pub text: String,
+}
+
+impl QuerySummary {
+    /// The summary of a report, which has these reasons and the texts of these notes. `lister` is that of [`Report::summary`].
+    pub fn new(
+        report: &Report,
+        reasons: Vec<(Gap, String)>,
+        notes: Vec<QueryNote>,
+        lister: &str,
+    ) -> Self {
+        let Report { query, tally, .. } = report;
+        let reason = |(gap, text): (Gap, _)| QueryReason { code: gap.name().to_owned(), text };
+        QuerySummary {
+            partial: !report.is_whole(),
+            counts: tally.into(),
+            missing_fields: query.missing_fields(tally).map(|it| it.name.clone()).collect(),
+            open: open_codes(report, &reasons).into_iter().map(str::to_owned).collect(),
+            reasons: reasons.into_iter().map(reason).collect(),
+            notes,
+            warnings: report.warnings(),
+            sentences: report.sentences(lister),
+            coverage: query.is_described().then(|| QueryCoverage::of_report(report)),
+            names: QueryNames::if_asked(&tally.names, query),
+        }
+    }
 }
 
 /// A note that a program can recognize.
@@ -125,7 +200,7 @@ pub struct QueryProgress {
     pub total: u64,
 }
 
-/// The counts of one page.
+/// The counts of one page, or of a summary.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct QueryCounts {
@@ -162,7 +237,7 @@ pub struct QueryCounts {
     pub fields: Vec<QueryField>,
 }
 
-/// How many of a page's events have a field.
+/// How many events have a field.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct QueryField {
@@ -202,7 +277,22 @@ impl From<&Tally> for QueryCounts {
 }
 
 impl QueryCounts {
-    /// The same counts, to add them up.
+    /// The tally of a query that has these counts, this coverage and these names. `None` if they do not fit its descriptions.
+    pub fn tally_with(
+        &self,
+        coverage: Option<&QueryCoverage>,
+        names: Option<&QueryNames>,
+        query: &Query,
+    ) -> Option<Tally> {
+        let mut tally = self.tally();
+        if query.is_described() {
+            tally.coverage = coverage?.coverage(&query.streams)?;
+            tally.names = names.unwrap_or(&QueryNames::default()).counts(&query.streams)?;
+        }
+        Some(tally)
+    }
+
+    /// The tally with only these counts.
     pub fn tally(&self) -> Tally {
         let mut tally = Tally::default();
         (tally.results, tally.events, tally.zoneless) = (self.results, self.events, self.zoneless);

@@ -51,12 +51,18 @@ impl<'a> Reader<'a> {
             leaf_hash: found.entry.leaf_hash,
         };
         let mut request = QueryRequest::new(&self.options.prefix, "")?;
-        let size = self.client.query(&request).next(1).await?.map_or(0, |page| page.tree_size);
+        let size = self
+            .client
+            .query(&request)
+            .without_summary()
+            .next(1)
+            .await?
+            .map_or(0, |page| page.tree_size);
         if from > size {
             return Err(Error::FromBeyondEnd { from, size });
         }
         request.at = Some(At::Size(from));
-        let (mut pages, mut last) = (self.client.query(&request), None);
+        let (mut pages, mut last) = (self.client.query(&request).without_summary(), None);
         while last.is_none()
             && let Some(page) = pages.next(1).await?
         {
@@ -65,7 +71,7 @@ impl<'a> Reader<'a> {
         // A node rounds `at` down to the end of a transaction, and `from` may lie within the next transaction.
         request.since = last.map(|last| last.index);
         (request.at, request.oldest_first) = (None, true);
-        let mut pages = self.client.query(&request);
+        let mut pages = self.client.query(&request).without_summary();
         while let Some(page) = pages.next(PAGE_LIMIT_MAX as u64).await? {
             let earlier = page.entries.partition_point(|found| found.entry.index < from);
             last = page.entries[..earlier].last().map(position).or(last);
@@ -155,7 +161,7 @@ impl<'a> Reader<'a> {
         let mut request = QueryRequest::new(&self.options.prefix, "")?;
         request.since = last.map(|last| last.index);
         request.oldest_first = true;
-        let mut pages = self.client.query(&request);
+        let mut pages = self.client.query(&request).without_summary();
         let mut unconfirmed = last;
         while let Some(mut page) = pages.next(PAGE_LIMIT_MAX as u64).await? {
             if let Some(last) = unconfirmed {

@@ -264,7 +264,7 @@ impl Ledger for Remote {
         request.at = Some(At::Size(indexes.end));
         request.oldest_first = order == Order::OldestFirst;
         self.ask(async || {
-            let mut pages = self.client.query(&request);
+            let mut pages = self.client.query(&request).without_summary();
             while let Some(page) = pages.next(limit).await? {
                 if !page.entries.is_empty() {
                     return Ok(page.entries.iter().map(|found| version(&found.entry)).collect());

@@ -296,13 +296,6 @@ pub(crate) async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     } else if pages.report().is_partial {
         notes.push("Omit --limit to get all results.".to_owned());
     }
-    let gaps = pages.report().tally.gaps;
-    if gaps > 0 {
-        notes.push(format!(
-            "A source has recorded {}, so events may be missing.",
-            counted(gaps, "gap")
-        ));
-    }
     let written = rows.written();
     rows.finish()?;
     if is_verified {

@@ -30,6 +30,7 @@ const EXCUSED: &[(&str, &str)] = &[
     ("GET /v1/answer ?cursor", "it needs 1,000 matches; /v1/find has the same cursor"),
     ("GET /v1/find ?unsearched", "it reads an index as a search does, under a reserved tag"),
     ("GET /v1/query ?zone", ZONE),
+    ("POST /v1/query", "it reads as GET does, and its carry changes only the summary"),
     ("GET /v1/evidence ?zone", ZONE),
     ("GET /v1/evidence ?cursor", "the mix follows it, but its files seldom have a second part"),
     ("GET /tile/entries/{place} If-None-Match", "a bundle never changes"),

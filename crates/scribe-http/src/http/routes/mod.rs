@@ -18,7 +18,7 @@ mod openapi;
 pub(crate) mod proofs;
 mod prove;
 mod queries;
-mod query_cursor;
+mod question;
 pub(crate) mod receipts;
 mod search;
 mod signed;

@@ -179,7 +179,7 @@ impl Described {
         let (media, schema) = self.body?;
         let mut body = RequestBodyBuilder::new().content(media, content(media, schema));
         // Generators leave out a route whose media types they do not know. These routes take any.
-        if matches!(self.id, "append" | "upload") {
+        if matches!(self.id, "append" | "upload" | "continue_query") {
             body = body.content(BYTES, content(BYTES, ""));
         }
         if self.id == "append" {

@@ -59,6 +59,9 @@ const WRITE_HEADERS: &[&str] = &[
     "Scribe-Metadata-Count",
     "Scribe-Prove",
 ];
+#[rustfmt::skip]
+const QUERY_PARAMETERS: &[&str] = &["prefix", "filter", "time", "zone", "described", "from", "until", "since", "appended_since", "at",
+    "oldest_first", "undecided", "limit", "count_by", "chart", "cursor", "consistency"];
 
 /// The first row that matches a request counts.
 #[rustfmt::skip]
@@ -90,8 +93,10 @@ pub(crate) const ROUTES: &[RouteSpec] = &[
         status: StatusCode::OK, answer: ("text/plain", "") },
     RouteSpec { method: HttpMethod::Get, path: "/v1/query", id: "query", summary: "The versions that match a filter, and counts of those that could not be decided",
         needs: Needs::Read, purpose: Purpose::Read, label: Route::List, serve: Some(|| get(queries::query)),
-        query: &["prefix", "filter", "time", "zone", "described", "from", "until", "since", "appended_since", "at", "oldest_first", "undecided", "limit", "count_by", "chart", "cursor", "consistency"],
-        headers: READ_HEADERS, body: None, status: StatusCode::OK, answer: (JSON, "QueryPage") },
+        query: QUERY_PARAMETERS, headers: READ_HEADERS, body: None, status: StatusCode::OK, answer: (JSON, "QueryPage") },
+    RouteSpec { method: HttpMethod::Post, path: "/v1/query", id: "continue_query", summary: "A later page of a query; the body is the `carry` of the page before, so that the summary covers both",
+        needs: Needs::Read, purpose: Purpose::Read, label: Route::List, serve: Some(|| post(queries::query)),
+        query: QUERY_PARAMETERS, headers: READ_HEADERS, body: Some(("text/plain", "")), status: StatusCode::OK, answer: (JSON, "QueryPage") },
     RouteSpec { method: HttpMethod::Get, path: "/v1/find", id: "find", summary: "The versions whose field has a text",
         needs: Needs::Read, purpose: Purpose::Read, label: Route::List, serve: Some(|| get(search::find)),
         query: &["prefix", "field", "value", "all", "from", "until", "limit", "cursor", "buckets", "unsearched", "consistency"], headers: READ_HEADERS, body: None,

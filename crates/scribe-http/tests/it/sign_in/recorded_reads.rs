@@ -111,6 +111,16 @@ async fn each_route_that_tells_of_entries_leaves_a_record_first() {
         last_record(node).await.unwrap().1["question"],
         json!({ "prefix": "t/", "continued": true })
     );
+    let target = format!("/v1/query?prefix=t/&since=1&cursor={}", first["next"].as_str().unwrap());
+    let carry = first["carry"].as_str().unwrap().as_bytes();
+    assert_eq!(server.send("POST", &target, &headers[..1], Some(carry)).await.status, 200);
+    let record = last_record(node).await.unwrap().1;
+    assert_eq!(record["route"], "POST /v1/query");
+    assert_eq!(
+        record["question"],
+        json!({ "prefix": "t/", "continued": true }),
+        "without the carry"
+    );
     let nameless = token(node, &json!({ "groups": "staff", "sub": null }));
     ask(&server, &nameless, query, None).await.problem(401, "unauthorized");
 

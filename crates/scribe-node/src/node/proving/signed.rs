@@ -27,7 +27,9 @@ use crate::ledger::erasures::Erasures;
 use crate::limits;
 use crate::node::base::REQUEST_TIMEOUT;
 use crate::node::error::unavailable;
-use crate::node::{At, Consistency, Published, ReadError};
+use crate::node::reading::tables::table_notes;
+use crate::node::{Published, ReadError};
+use crate::world::blocking;
 
 /// How often a page is begun, because of erasures or of voters that did not reach its end.
 const ATTEMPTS_MAX: usize = 8;
@@ -57,17 +59,6 @@ pub struct FilePart {
 }
 
 impl Proofs {
-    /// The `at` and `as_of_ms` of a file that begins now. `at` is the size that the user has named, if any.
-    pub async fn horizon(&self, at: Option<TreeSize>) -> Result<(u64, u64), ReadError> {
-        let now_ms = self.base.ledger_time_ms();
-        self.reading
-            .read_size(Some(At::Time { timestamp_ms: now_ms }), Consistency::Linearizable)
-            .await?;
-        // Not the size at that time: after a wrong clock, acknowledged entries may have a later time.
-        let Some(at) = at else { return Ok((self.base.applied_size().get(), now_ms)) };
-        Ok((at.get(), self.reading.covered_until_ms(at, now_ms).await?))
-    }
-
     /// The next page of a file, or without a position its first. Any node can write it.
     pub fn signed_part<'a>(
         &'a self,
@@ -102,12 +93,11 @@ impl Proofs {
 
     /// The notes on a page. Rejects one whose filter misreads a followed table, because the file's format cannot say so.
     async fn notes_of(&self, asked: &Question, scan: &PageScan) -> Result<Vec<String>, ReadError> {
-        let Question { prefix, query, undecided, .. } = asked;
-        let of_tables = self
-            .reading
-            .table_notes(prefix, query, &scan.note.tally, &scan.connector_names)
-            .await?;
-        if let Some(defect) = of_tables.defect.filter(|_| !undecided) {
+        let (store, Question { prefix, query, .. }) = (self.base.store.clone(), asked.clone());
+        let (tally, connectors) = (scan.note.tally.clone(), scan.connector_names.clone());
+        let of_tables =
+            blocking::io(move || table_notes(&store, &prefix, &query, &tally, &connectors)).await?;
+        if let Some(defect) = of_tables.defect.filter(|_| !asked.undecided) {
             return Err(ReadError::Invalid(format!(
                 "the signed result could be incomplete. {defect}"
             )));
@@ -115,7 +105,7 @@ impl Proofs {
         Ok(of_tables
             .advice
             .into_iter()
-            .chain(scan.stream_gaps.notes(&query.streams).into_iter().map(|it| it.text))
+            .chain(scan.stream_gaps.notes(&asked.query.streams).into_iter().map(|it| it.text))
             .collect())
     }
 

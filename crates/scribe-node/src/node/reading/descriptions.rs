@@ -41,7 +41,7 @@ pub enum DescriptionsError {
 impl Reading {
     /// The descriptions for a query of `prefix`, and the entry that holds them. The first page uses the newest version that
     /// this node has applied, and later pages pass that `version` in.
-    pub fn descriptions<'a>(
+    pub(super) fn descriptions<'a>(
         &'a self,
         prefix: &'a str,
         version: Option<LeafIndex>,

@@ -1,17 +1,20 @@
 //! Reads with the ledger's rules: nothing acknowledged is missed, and no read sees half of a transaction.
 
+pub mod carry;
 pub(crate) mod columns;
+pub mod cursor;
 pub mod descriptions;
 pub mod newest_events;
 mod past_time;
 pub mod query;
+pub mod question;
 mod receipts;
 pub mod sessions;
 pub(crate) mod sources;
 pub(crate) mod stream_gaps;
+pub mod summary;
 pub(crate) mod tables;
 pub(crate) mod turns;
-mod verdict;
 
 use std::io;
 use std::sync::Arc;

@@ -7,18 +7,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use scribe_proof::erasure::{Action, Ground, Keys};
+use scribe_proof::erasure::{Action, Ground};
 use scribe_proof::evidence::signed::{ErasedCounts, code_of};
 use scribe_proof::filter::{Content, DAY_MS, Field, Version};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{LeafKind, Metadata};
 use scribe_proof::query::{
-    EvaluatedVersion, Evaluator, Groups, Opener, Outcome, Query, Tally, TooManyValues, Undecided,
+    EvaluatedVersion, Evaluator, Groups, Opener, Outcome, Query, Question, Tally, TooManyValues,
+    Undecided,
 };
 use scribe_protocol::names::OPERATION;
-use scribe_protocol::wire::QueryNote;
 use tokio::time::Instant;
 
+use super::carry::CarryError;
 use super::stream_gaps::StreamGaps;
 use super::{Reading, has_no_version};
 use crate::ledger::batch::PrivateRecord;
@@ -54,25 +55,29 @@ pub enum ListedVersions {
 /// What one page asks for.
 #[derive(Debug, Clone)]
 pub struct PageWanted {
-    /// One key, all keys under a name that ends in `/`, or all keys if it is empty.
-    pub prefix: String,
-    /// Filter and period.
-    pub query: Query,
+    /// The keys, the conditions and the order.
+    pub question: Arc<Question>,
     /// Most versions to list. With 0, the page only counts.
     pub limit: usize,
     /// Which ones.
     pub listing: ListedVersions,
     /// Whether it counts the results by time.
     pub has_chart: bool,
-    /// The order of the versions.
-    pub newest_first: bool,
     /// See [`Selection::may_read_all`].
     pub may_read_all: bool,
 }
 
 impl PageWanted {
-    fn keys(&self) -> Keys {
-        Keys::of_name(&self.prefix)
+    /// Lists at most `limit` of the versions that the question asks for.
+    pub fn new(question: impl Into<Arc<Question>>, limit: usize) -> Self {
+        let question = question.into();
+        let listing =
+            if question.undecided { ListedVersions::Undecided } else { ListedVersions::Results };
+        PageWanted { question, limit, listing, has_chart: false, may_read_all: false }
+    }
+
+    fn query(&self) -> &Query {
+        &self.question.query
     }
 
     fn lists(&self, outcome: Outcome) -> bool {
@@ -93,19 +98,19 @@ impl PageWanted {
         content: Content<'static>,
         is_early: bool,
     ) -> Version<'_> {
-        let key = stream.map_or("", |at| self.query.streams[at].keys());
+        let key = stream.map_or("", |at| self.query().streams[at].keys());
         Version::new(
             key.as_bytes(),
             b"",
-            self.query.from_ms.filter(|_| !is_early).unwrap_or(0),
+            self.query().from_ms.filter(|_| !is_early).unwrap_or(0),
             content,
         )
     }
 
     /// Whether anything of an erased version's leaf can matter. Retention may have erased most of the archive.
     fn reads_erased(&self) -> bool {
-        let mut fields = self.query.filter.fields().iter().chain(&self.query.time);
-        let outcome = Evaluator::new(&self.query)
+        let mut fields = self.query().filter.fields().iter().chain(&self.query().time);
+        let outcome = Evaluator::new(self.query())
             .evaluate(&self.any_erased(None, Content::Erased, false))
             .outcome;
         fields.any(|field| matches!(field, Field::Key | Field::Author))
@@ -117,13 +122,8 @@ impl PageWanted {
 /// Where a page begins.
 #[derive(Debug, Clone)]
 pub enum Start {
-    /// At the first page, which narrows the leaves by the ledger's time.
-    First {
-        /// The leaves of the whole query.
-        leaves: Range<u64>,
-        /// Leaves out the entries that were appended earlier.
-        appended_since_ms: Option<u64>,
-    },
+    /// At the first page, which narrows the leaves of the whole query by the ledger's time.
+    First(Range<u64>),
     /// At [`Page::left`] of the page before.
     Later(Range<u64>),
 }
@@ -147,8 +147,6 @@ pub struct Page {
     pub leaves_before: u64,
     /// The leaves that are left after it.
     pub left: Range<u64>,
-    /// What the user must know about followed tables, and about the streams that make the page inconclusive.
-    pub notes: Vec<QueryNote>,
     /// With [`ListedVersions::Openers`]: those events, each after its leaf index.
     pub(super) openers: Vec<(u64, Opener)>,
     pub(crate) stream_gaps: StreamGaps,
@@ -198,6 +196,9 @@ pub enum QueryError {
     /// One result has too many values in the field `count_by`.
     #[error(transparent)]
     TooManyValues(#[from] TooManyValues),
+    /// The totals of the earlier pages cannot be used.
+    #[error(transparent)]
+    Carry(#[from] CarryError),
 }
 
 impl Reading {
@@ -242,14 +243,13 @@ pub(crate) fn size_before(store: &Store, ms: u64) -> io::Result<u64> {
 /// Those of these leaves that can have a result, by the ledger's time. Blocks.
 fn leaves_of(
     store: &Store,
-    query: &Query,
+    Question { query, appended_since_ms, .. }: &Question,
     mut leaves: Range<u64>,
-    appended_since_ms: Option<u64>,
 ) -> Result<Range<u64>, ReadError> {
     let before = |ms| size_before(store, ms);
     // An event may arrive at any time, so the ledger's time says nothing of a time field.
     let own = |ms: Option<u64>| ms.filter(|_| query.time.is_none());
-    if let Some(from_ms) = own(query.from_ms).max(appended_since_ms) {
+    if let Some(from_ms) = own(query.from_ms).max(*appended_since_ms) {
         leaves.start = leaves.start.max(before(from_ms)?);
     }
     if let Some(until_ms) = own(query.until_ms) {
@@ -260,13 +260,13 @@ fn leaves_of(
 
 /// Blocks.
 pub(crate) fn page(store: &Store, wanted: &PageWanted, start: Start) -> Result<Page, QueryError> {
-    let (query, mut is_empty) = (&wanted.query, false);
+    let (question, mut is_empty) = (&wanted.question, false);
     let leaves = match start {
         Start::Later(leaves) => leaves,
-        Start::First { leaves, appended_since_ms } => {
-            is_empty = has_no_version(store, wanted.keys(), store.applied_size())
+        Start::First(leaves) => {
+            is_empty = has_no_version(store, wanted.question.keys(), store.applied_size())
                 .map_err(ReadError::from)?;
-            if is_empty { 0..0 } else { leaves_of(store, query, leaves, appended_since_ms)? }
+            if is_empty { 0..0 } else { leaves_of(store, question, leaves)? }
         }
     };
     // An erasure trusts one node, so it must not depend on that node's cache.
@@ -308,18 +308,18 @@ fn evaluate_leaves<'a>(
     leaves: Range<u64>,
     uses_columns: bool,
 ) -> io::Result<(PageBuilder<'a>, Range<u64>)> {
-    let mut left = Stretch { leaves, newest_first: wanted.newest_first };
+    let mut left = Stretch { leaves, newest_first: !wanted.question.oldest_first };
     let mut builder = PageBuilder::new(store, wanted);
     let selection = Selection {
-        keys: &wanted.keys(),
-        query: &wanted.query,
+        keys: &wanted.question.keys(),
+        query: wanted.query(),
         expected: if wanted.limit == 0 { usize::MAX } else { wanted.limit },
         reads_erased: wanted.reads_erased(),
         uses_columns,
         may_read_all: wanted.may_read_all,
         lists: &|outcome| wanted.lists(outcome),
         wants_times: wanted.has_chart,
-        noted_metadata: wanted.prefix.is_empty().then_some(OPERATION),
+        noted_metadata: wanted.question.prefix.is_empty().then_some(OPERATION),
     };
     store.select(&selection, &mut left, &mut builder)?;
     Ok((builder, left.leaves))
@@ -342,7 +342,7 @@ struct PageBuilder<'a> {
 
 impl<'a> PageBuilder<'a> {
     fn new(store: &'a Store, wanted: &'a PageWanted) -> Self {
-        let evaluator = Evaluator::new(&wanted.query);
+        let evaluator = Evaluator::new(wanted.query());
         Self {
             store,
             wanted,
@@ -371,7 +371,7 @@ impl<'a> PageBuilder<'a> {
 impl Visitor for PageBuilder<'_> {
     fn visit(&mut self, selected: Selected) -> io::Result<bool> {
         let PageBuilder { store, wanted, page, evaluator, metadata, early_end, .. } = self;
-        let query = &wanted.query;
+        let query = wanted.query();
         let ground_of = |by: LeafIndex| {
             store.with_erasures(|all| match all.entry(by).map(|entry| entry.erasure.action) {
                 Some(Action::Erase { ground, .. }) => ground,
@@ -421,7 +421,7 @@ impl Visitor for PageBuilder<'_> {
         if evaluated.is_opener && wanted.listing == ListedVersions::Openers {
             page.openers.extend(evaluator.opener(&version).map(|it| (entry.index.get(), it)));
         }
-        if wanted.prefix.is_empty()
+        if wanted.question.prefix.is_empty()
             && let Some(name) =
                 connector_of(&version).filter(|name| !page.connector_names.contains(*name))
         {
@@ -453,7 +453,7 @@ impl Visitor for PageBuilder<'_> {
         self.refusal = self.refusal.take().or(added.err());
         counted.result_times.into_iter().for_each(|ms| page.bars.add(ms, 1));
         for (key, evaluated) in &counted.gaps {
-            page.stream_gaps.add(&self.wanted.query.streams, key, evaluated);
+            page.stream_gaps.add(&self.wanted.query().streams, key, evaluated);
         }
         page.connector_names.extend(
             counted

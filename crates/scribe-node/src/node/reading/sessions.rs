@@ -11,7 +11,9 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use scribe_proof::index::LeafIndex;
-use scribe_proof::query::{Opener, Query, SESSION_LENGTH_MAX, SESSIONS_MAX, Session, Sessions};
+use scribe_proof::query::{
+    Opener, Query, Question, SESSION_LENGTH_MAX, SESSIONS_MAX, Session, Sessions,
+};
 use tokio::time::Instant;
 
 use super::Reading;
@@ -138,14 +140,15 @@ impl Collection {
 }
 
 impl Reading {
-    /// The sessions that were opened under the names of a query, among these leaves. `turn` is kept as in [`Self::query`].
-    pub fn sessions<'a>(
+    /// The sessions that were opened under the names of a question, among its leaves. `turn` is kept as in [`Self::query`].
+    pub(super) fn sessions<'a>(
         &'a self,
-        (prefix, query): (&'a str, &'a Query),
-        (mut leaves, appended_since_ms): (Range<u64>, Option<u64>),
+        question: &'a Question,
         turn: Arc<dyn Send + Sync>,
     ) -> BoxFuture<'a, Result<Sessions, SessionsError>> {
         Box::pin(async move {
+            let Question { prefix, query, appended_since_ms, .. } = question;
+            let (mut leaves, appended_since_ms) = (question.leaves(), *appended_since_ms);
             let (began, store) = (Instant::now(), self.base.store.clone());
             let start = blocking::io(move || size_before(&store, appended_since_ms.unwrap_or(0)));
             leaves.start = leaves.start.max(start.await.map_err(ReadError::from)?).min(leaves.end);
@@ -166,16 +169,10 @@ impl Reading {
                 } else if began.elapsed() > WORK_TIME {
                     return Err(SessionsError::Unfinished(known.len()));
                 }
-                let mut wanted = PageWanted {
-                    prefix: prefix.to_owned(),
-                    query: query.clone(),
-                    limit: 0,
-                    listing: ListedVersions::Openers,
-                    has_chart: false,
-                    newest_first: false,
-                    may_read_all: false,
-                };
-                wanted.query.sessions = known.clone();
+                let mut pass = Question::new(prefix.clone(), query.clone());
+                pass.query.sessions = known.clone();
+                let wanted =
+                    PageWanted { listing: ListedVersions::Openers, ..PageWanted::new(pass, 0) };
                 let start = Start::Later(collection.left.clone());
                 let search = move |store: &_| page(store, &wanted, start);
                 let found = self.in_plain_turn(Arc::clone(&turn), search).await??;

@@ -7,10 +7,10 @@ use scribe_proof::erasure::Keys;
 use scribe_proof::filter::{Content, Version};
 use scribe_proof::index::TreeSize;
 use scribe_proof::leaf::LeafKind;
-use scribe_proof::query::{Evaluator, Query, Tally};
+use scribe_proof::query::{Evaluator, Query, Question, Tally};
 use scribe_protocol::names::{GAPS, SOURCES};
 
-use super::query::{ListedVersions, PageWanted, QueryError, Start, page};
+use super::query::{PageWanted, QueryError, Start, page};
 use crate::limits;
 use crate::node::ReadError;
 use crate::store::{ScanRange, Store};
@@ -36,9 +36,8 @@ pub(crate) fn source_directories(store: &Store, size: TreeSize) -> io::Result<Ve
 /// The gaps among these leaves, for any principal: the counts name no source and no file. Blocks.
 pub(crate) fn count_gaps(
     store: &Store,
-    (prefix, query): (&str, &Query),
+    Question { prefix, query, appended_since_ms, .. }: &Question,
     leaves: &Range<u64>,
-    appended_since_ms: Option<u64>,
 ) -> Result<Tally, QueryError> {
     let (mut evaluator, keys, size) =
         (Evaluator::new(query), Keys::of_name(prefix), TreeSize::new(leaves.end));
@@ -50,17 +49,10 @@ pub(crate) fn count_gaps(
         if store.latest(key.as_bytes(), size).map_err(ReadError::from)?.is_none() {
             continue;
         }
-        let wanted = PageWanted {
-            prefix: key,
-            query: Query::default(),
-            limit: limits::PAGE_LIMIT_MAX,
-            listing: ListedVersions::Results,
-            has_chart: false,
-            newest_first: false,
-            may_read_all: false,
-        };
-        let appended_since_ms = appended_since_ms.max(Some(query.early_before_ms()));
-        let mut next = Some(Start::First { leaves: leaves.clone(), appended_since_ms });
+        let mut records = Question::new(key, Query::default());
+        records.appended_since_ms = (*appended_since_ms).max(Some(query.early_before_ms()));
+        let wanted = PageWanted::new(records, limits::PAGE_LIMIT_MAX);
+        let mut next = Some(Start::First(leaves.clone()));
         while let Some(start) = next {
             let found = page(store, &wanted, start)?;
             for (entry, ..) in &found.listed {

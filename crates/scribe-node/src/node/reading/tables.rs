@@ -18,65 +18,60 @@ use scribe_protocol::schema::check::check;
 use scribe_protocol::schema::connectors::Connectors;
 use scribe_protocol::schema::defect::Defect;
 
-use super::{Reading, has_no_version};
-use crate::node::ReadError;
+use super::has_no_version;
 use crate::store::Store;
-use crate::world::blocking;
 
 /// What the followed tables mean for one page of a query.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct TableNotes {
     /// Why the page may be wrong. Such a page is not signed.
     pub(crate) defect: Option<String>,
     pub(crate) advice: Vec<String>,
+    /// Those that were checked.
+    pub(crate) connectors: Connectors,
 }
 
-impl Reading {
-    /// Checks a page with this tally against the followed tables. A query of the whole ledger names no connector, so the page
-    /// passes in the names of those whose rows it has read.
-    pub(crate) async fn table_notes(
-        &self,
-        prefix: &str,
-        query: &Query,
-        tally: &Tally,
-        connector_names: &BTreeSet<String>,
-    ) -> Result<TableNotes, ReadError> {
-        let store = self.base.store.clone();
-        let mut places = vec![Keys::of_name(prefix)];
-        places.extend(connector_names.iter().map(|name| Keys::of_name(&format!("{name}/"))));
-        let read = blocking::io(move || {
-            let connectors = read_connectors(&store, &places, store.applied_size())?;
-            Ok((omitted_prefix(&connectors, &store, &places, store.applied_size())?, connectors))
-        });
-        let (omitted, connectors) = read.await?;
-        let rebuilt = match omitted {
-            Some(other) if !query.filter.fields().contains(&Field::Key) => Some(line(&format!(
-                "The table was rebuilt, and also has rows under {other}. Search the connector's whole prefix, and select the tables with @key."
-            ))),
-            _ => None,
-        };
-        let (mut misspelled, mut migrated, mut ambiguous) = (None, None, None);
-        let mut replacements = Vec::new();
-        for defect in check(&connectors, prefix, query, Some(tally)) {
-            let note = defect.note();
-            match defect {
-                Defect::Misspelled { .. } => misspelled = Some(note),
-                Defect::Renamed { .. } | Defect::OverlookedDefault { .. } => {
-                    migrated = migrated.or(Some(note))
-                }
-                Defect::AmbiguousNumber { .. } | Defect::AmbiguousInterval { .. } => {
-                    ambiguous = Some(note)
-                }
-                Defect::PossibleReplacement { .. } => replacements.push(note),
-                // Only an erasure order must rule this out.
-                Defect::UncoveredRows { .. } => {}
+/// Checks a tally against the followed tables. A query of the whole ledger names no connector, so it passes in the names of those
+/// whose rows it has read. Blocks.
+pub(crate) fn table_notes(
+    store: &Store,
+    prefix: &str,
+    query: &Query,
+    tally: &Tally,
+    connector_names: &BTreeSet<String>,
+) -> io::Result<TableNotes> {
+    let mut places = vec![Keys::of_name(prefix)];
+    places.extend(connector_names.iter().map(|name| Keys::of_name(&format!("{name}/"))));
+    let connectors = read_connectors(store, &places, store.applied_size())?;
+    let omitted = omitted_prefix(&connectors, store, &places, store.applied_size())?;
+    let rebuilt = match omitted {
+        Some(other) if !query.filter.fields().contains(&Field::Key) => Some(line(&format!(
+            "The table was rebuilt, and also has rows under {other}. Search the connector's whole prefix, and select the tables with @key."
+        ))),
+        _ => None,
+    };
+    let (mut misspelled, mut migrated, mut ambiguous) = (None, None, None);
+    let mut replacements = Vec::new();
+    for defect in check(&connectors, prefix, query, Some(tally)) {
+        let note = defect.note();
+        match defect {
+            Defect::Misspelled { .. } => misspelled = Some(note),
+            Defect::Renamed { .. } | Defect::OverlookedDefault { .. } => {
+                migrated = migrated.or(Some(note))
             }
+            Defect::AmbiguousNumber { .. } | Defect::AmbiguousInterval { .. } => {
+                ambiguous = Some(note)
+            }
+            Defect::PossibleReplacement { .. } => replacements.push(note),
+            // Only an erasure order must rule this out.
+            Defect::UncoveredRows { .. } => {}
         }
-        Ok(TableNotes {
-            defect: misspelled.or(rebuilt).or(migrated),
-            advice: ambiguous.into_iter().chain(replacements).collect(),
-        })
     }
+    Ok(TableNotes {
+        defect: misspelled.or(rebuilt).or(migrated),
+        advice: ambiguous.into_iter().chain(replacements).collect(),
+        connectors,
+    })
 }
 
 /// Reads the schemas of the connectors under whose names these places are. Blocks.

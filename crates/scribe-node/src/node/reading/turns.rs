@@ -65,7 +65,6 @@ mod tests {
     use futures::{FutureExt as _, poll};
 
     use super::*;
-    use crate::node::reading::query::{ListedVersions, PageWanted, Start};
     use crate::node::{Node, NodeOptions};
 
     #[tokio::test]
@@ -101,17 +100,8 @@ mod tests {
         };
         let node = Node::start(options).await.unwrap();
         let reading = &node.components().reading;
-        let wanted = PageWanted {
-            prefix: String::new(),
-            query: Default::default(),
-            limit: 0,
-            listing: ListedVersions::Results,
-            has_chart: false,
-            newest_first: true,
-            may_read_all: false,
-        };
         let (_first, signed) = (reading.turns.plain().await, reading.turns.signed().await);
-        let mut second = reading.query(wanted, Start::Later(0..0), Box::new(()));
+        let mut second = Box::pin(reading.in_plain_turn((), |_| ()));
         assert!(poll!(&mut second).is_pending());
         assert!(reading.turns.plain_queue.try_lock().is_err(), "it is in the queue");
         drop(signed);

@@ -264,15 +264,10 @@ impl SignedResult {
 
     /// The counts with their question, for [each log's coverage](Report::logs).
     pub fn report(&self) -> Report {
-        let Question { prefix, query, since, appended_since_ms, as_of_ms, .. } = self.asked.clone();
         Report {
-            tally: self.tally.clone(),
             is_empty: self.is_empty && !self.asked.ends_by_ledger_time(),
             is_partial: self.is_partial,
-            since,
-            appended_since_ms,
-            as_of_ms: Some(as_of_ms),
-            ..Report::new(prefix, query)
+            ..Report::of(&self.asked, self.tally.clone())
         }
     }
 

@@ -54,7 +54,7 @@ impl Sample {
         count: usize,
         is_wanted: impl Fn(&[u8]) -> bool,
     ) -> Result<Sample, Failure> {
-        let mut pages = client.query(&QueryRequest::new(keys, "@kind:put")?);
+        let mut pages = client.query(&QueryRequest::new(keys, "@kind:put")?).without_summary();
         let (mut events, mut read, mut bytes) = (Vec::new(), 0, 0);
         let mut has_read_all = false;
         while events.len() < count && read < VERSIONS_READ_MAX && bytes < BYTES_MAX {

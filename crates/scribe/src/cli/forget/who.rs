@@ -64,7 +64,8 @@ impl Searches {
             return Ok(());
         }
         let filter = NameFlags { who: names, object: &[], described: true }.filter("")?;
-        let mut pages = client.query(&QueryRequest::of(place, Query::new(filter)));
+        let mut pages =
+            client.query(&QueryRequest::of(place, Query::new(filter))).without_summary();
         let mut bar = ScanBar::new();
         while let Some(page) = pages.next(PAGE_LENGTH).await? {
             let query = &pages.report().query;

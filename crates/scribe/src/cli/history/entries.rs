@@ -30,7 +30,7 @@ impl VersionEntries {
         let pages = name.map(|name| {
             let mut request = QueryRequest::default();
             (request.prefix, request.at) = (name.to_owned(), at);
-            client.query(&request)
+            client.query(&request).without_summary()
         });
         VersionEntries {
             client: client.clone(),

@@ -78,7 +78,7 @@ fn describe(operation: &str, name: &str) -> Option<(ValueType, &'static str)> {
         ("old", _) => (Number, "The smaller tree size."),
         ("oldest_first", _) => (Flag, "Without this, the newest result comes first."),
         ("place", _) => (Text, "The tile's number, such as `x001/067` or `000.p/5`. Its slashes are not encoded."),
-        ("prefix", "query") => (Text, "One key, or all keys under a name that ends in `/`."),
+        ("prefix", "query" | "continue_query") => (Text, "One key, or all keys under a name that ends in `/`."),
         ("prefix", _) => (Text, "Only keys that begin with this."),
         ("proves", "answer") => (Choice(&["latest", "history", "list", "find"]), "What to prove."),
         ("proves", _) => (Choice(&["query", "history", "list", "find"]), "What to prove."),

@@ -8,7 +8,7 @@ use scribe_proof::erasure::{Action, Keys};
 use scribe_proof::filter::{Content, Version};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
-use scribe_proof::query::{Outcome, Query, Report, grouped};
+use scribe_proof::query::{Outcome, Query, Question, Report, grouped};
 use scribe_proof::readable::show_key;
 use scribe_protocol::schema::connectors::Connectors;
 use scribe_protocol::wire::{
@@ -422,17 +422,14 @@ async fn scan(
 ) -> Result<(Matches, Report), OrderError> {
     let mut report = Report::new(prefix.to_owned(), query.clone());
     let mut evaluator = FilterEvaluator::new(query);
-    let mut start = Start::First { leaves: leaves.clone(), appended_since_ms: None };
+    let mut start = Start::First(leaves.clone());
+    let question = Question::new(prefix.to_owned(), query.clone());
+    let wanted = PageWanted {
+        listing: ListedVersions::Erasable,
+        ..PageWanted::new(question, limits::PAGE_LIMIT_MAX)
+    };
     loop {
-        let wanted = PageWanted {
-            prefix: prefix.to_owned(),
-            query: query.clone(),
-            limit: limits::PAGE_LIMIT_MAX,
-            listing: ListedVersions::Erasable,
-            has_chart: false,
-            newest_first: false,
-            may_read_all: false,
-        };
+        let wanted = wanted.clone();
         let read = reading.giving_way(Box::new(()), 1, move |store| {
             evaluate_page(store, &wanted, start, evaluator)
         });

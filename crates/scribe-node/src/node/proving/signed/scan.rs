@@ -18,10 +18,10 @@ use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::limits;
 use crate::node::error::unavailable;
 use crate::node::proving::Proofs;
-use crate::node::reading::Reading;
-use crate::node::reading::query::{ListedVersions, PageWanted, QueryError, Start, page};
+use crate::node::reading::query::{PageWanted, QueryError, Start, page};
 use crate::node::reading::sources::count_gaps;
 use crate::node::reading::stream_gaps::StreamGaps;
+use crate::node::reading::summary::is_empty;
 use crate::node::{At, Consistency, Entry, ReadError};
 use crate::store::Store;
 
@@ -155,19 +155,10 @@ fn scan(
         ScanBudget::Voter if asked.limit == Some(0) => (0, VOTER_PAGES_MAX),
         ScanBudget::Voter => (limits::PAGE_LIMIT_MAX, VOTER_PAGES_MAX),
     };
-    let wanted = PageWanted {
-        prefix: asked.prefix.clone(),
-        query: asked.query.clone(),
-        limit,
-        listing: if asked.undecided { ListedVersions::Undecided } else { ListedVersions::Results },
-        has_chart: false,
-        newest_first: !asked.oldest_first,
-        may_read_all: false,
-    };
-    note.is_empty = Reading::is_empty(store, asked)?;
+    let wanted = PageWanted::new(asked.clone(), limit);
+    note.is_empty = is_empty(store, asked)?;
     let began = Instant::now();
-    let mut start =
-        Start::First { leaves: note.range.clone(), appended_since_ms: asked.appended_since_ms };
+    let mut start = Start::First(note.range.clone());
     let mut listed = ListHasher::default();
     let mut rows = Vec::new();
     let (mut stream_gaps, mut connector_names) = Default::default();
@@ -186,9 +177,7 @@ fn scan(
         }
         start = Start::Later(found.left);
     }
-    let gaps =
-        count_gaps(store, (&asked.prefix, &asked.query), &note.range, asked.appended_since_ms);
-    note.tally.add(&gaps.map_err(read_error)?);
+    note.tally.add(&count_gaps(store, asked, &note.range).map_err(read_error)?);
     note.listed = listed.listed();
     Ok(PageScan { note, rows, stream_gaps, connector_names })
 }

@@ -67,7 +67,8 @@ pub(crate) async fn descriptions_for(
     client: &Client,
     prefix: &str,
 ) -> Result<Descriptions, Failure> {
-    let mut pages = client.query(&QueryRequest::described(prefix, "")?.from_index(u64::MAX));
+    let mut pages =
+        client.query(&QueryRequest::described(prefix, "")?.from_index(u64::MAX)).without_summary();
     match pages.next(0).await {
         Err(error) if error.code() == Some(ErrorCode::NotFound) => Ok(Descriptions::default()),
         Err(error) => Err(error.into()),

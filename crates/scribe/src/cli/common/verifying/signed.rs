@@ -3,7 +3,7 @@
 use scribe_client::wire::{LogCoverage, QueryCounts, QueryNames, QuerySession, StreamDescription};
 use scribe_proof::evidence::signed::SignedResult;
 use scribe_proof::filter::Rules;
-use scribe_proof::query::{FieldCount, Gap, Lack, LogSummary, Open};
+use scribe_proof::query::{FieldCount, Gap, Lack, LogSummary};
 use serde_json::{Value, json};
 
 use crate::cli::output::{say, shell_word, show_key};
@@ -75,7 +75,7 @@ pub(crate) fn say_hints(result: &SignedResult) {
         result.acceptable_fields().filter(|it| by_log.is_empty() || query.role_of(it).is_none());
     let flags = String::from_iter(fields.map(|it| format!(" --may-lack {}", shell_word(&it.name))))
         + &by_log;
-    if !flags.is_empty() && result.gaps().contains(&Gap::Query(Open::MissingField)) {
+    if !flags.is_empty() && result.gaps().contains(&Gap::MissingField) {
         match result.acceptable_fields().find(|field| query.role_of(field).is_some()) {
             Some(FieldCount { name, .. }) => say(format_args!(
                 "hint: a query with --described and the filter -{name}:* lists the events without {name}. If they have it in another field, add that field to the description; if they need none, `scribe verify FILE{flags}` accepts them"
