@@ -257,7 +257,9 @@ fn order_whose_record_is_erased_is_open() {
     says(&node, 0, "erasure status T-17", "is open: its record of held values was erased");
     await_open_orders(&node.url, 2);
     says(&node, 1, "forget T-17 --yes", "specify where the data is");
-    says(&node, 0, FORGET, "this run replaces it");
+    says(&node, 0, "forget T-17 --prefix c/11/ --yes", "otherwise the order stays open");
+    says(&node, 0, "erasure status T-17", "is open: its record of held values was erased");
+    says(&node, 0, FORGET, "it replaces the record");
     assert_eq!(status(&node), json!(["done", 4, 0]));
     // Nothing in the ledger names T-18 any longer.
     let said = run(&node, 0, "erasure status");

@@ -33,8 +33,8 @@ pub(super) enum RecordState {
     #[default]
     Absent,
     Current(HeldRecord),
-    /// It is erased or malformed, so the ledger does not know what the holds kept.
-    Unreadable,
+    /// It is erased or malformed since this entry, so the ledger does not know what the holds kept.
+    Unreadable(LeafIndex),
     /// The order was finished or cancelled. The values that are still there were given up.
     Discarded(HeldRecord),
 }
@@ -79,10 +79,11 @@ impl StoredRecord {
                 let tombstone =
                     tombstone.filter(|(at, _)| entry.erased_by.is_none_or(|by| by > *at));
                 stored.version = tombstone.or(written);
+                let since = entry.erased_by.unwrap_or(version.index);
                 stored.state = match (decode(store, key, entry)?, tombstone) {
                     (record, Some(_)) => RecordState::Discarded(record.unwrap_or_default()),
                     (Some(record), None) => RecordState::Current(record),
-                    (None, None) => RecordState::Unreadable,
+                    (None, None) => RecordState::Unreadable(since),
                 };
                 return Ok(stored);
             }
@@ -104,7 +105,7 @@ impl StoredRecord {
         match &self.state {
             RecordState::Current(record) => !record.holds.is_empty(),
             RecordState::Discarded(record) => !record.holds.is_empty() && record.values.is_empty(),
-            RecordState::Absent | RecordState::Unreadable => false,
+            RecordState::Absent | RecordState::Unreadable(_) => false,
         }
     }
 }
@@ -217,6 +218,12 @@ impl Erasing {
     ) -> Result<(), OrderError> {
         let earlier = match &stored.state {
             RecordState::Absent | RecordState::Discarded(_) if kept.is_empty() => return Ok(()),
+            // A run that has found nothing may be mistyped, and is no evidence that the values are gone.
+            RecordState::Unreadable(since)
+                if kept.is_empty() && !self.has_erased_after(reference, *since)? =>
+            {
+                return Ok(());
+            }
             RecordState::Current(record) => Some(record.clone()),
             _ => None,
         };
@@ -259,6 +266,16 @@ impl Erasing {
         }
     }
 
+    fn has_erased_after(&self, reference: &str, index: LeafIndex) -> Result<bool, ReadError> {
+        self.base.with_erasures(|all| {
+            let mut later = all.orders_from(index).iter().filter(|it| it.index > index);
+            later.any(|it| {
+                it.erasure.reference == reference
+                    && matches!(it.erasure.action, Action::Erase { .. })
+            })
+        })
+    }
+
     /// The record that a cancellation of the first `below` entries discards, if the caller may do that.
     pub(super) async fn record_to_discard(
         &self,
@@ -270,7 +287,7 @@ impl Erasing {
         let is_partial = match stored.state {
             _ if stored.version.is_none_or(|(index, _)| !below.contains(index)) => return Ok(None),
             RecordState::Current(_) => self.erasable_values(&stored, caller).1,
-            RecordState::Unreadable => !matches!(caller.writer, Writer::Operator(_)),
+            RecordState::Unreadable(_) => !matches!(caller.writer, Writer::Operator(_)),
             RecordState::Absent | RecordState::Discarded(_) => return Ok(None),
         };
         match is_partial {
@@ -286,7 +303,7 @@ impl Erasing {
     ) -> Result<(), OrderError> {
         let key = record_key(reference);
         // A tombstone directly after an erased version would pass for that of the erasure.
-        if let RecordState::Unreadable = stored.state {
+        if let RecordState::Unreadable(_) = stored.state {
             let empty = HeldRecord { reference: reference.to_owned(), ..HeldRecord::default() };
             self.append_version(&mut stored, Operation::put(key.clone(), empty.encode())).await?;
         }

@@ -86,7 +86,7 @@ impl RecordScan<'_> {
         let mut open = None;
         match stored.state {
             RecordState::Absent | RecordState::Discarded(_) => {}
-            RecordState::Unreadable => {
+            RecordState::Unreadable(_) => {
                 self.watches.remove(key);
                 let reference = store.with_erasures(|all| reference_of(all, key))?;
                 let order = OpenOrder { reference, places: vec![Keys::default()] };

@@ -110,8 +110,8 @@ impl Erasing {
             });
             let (values, warning) = checked.await??;
             shown.notes.extend(warning);
-            shown.notes.extend(matches!(record.state, RecordState::Unreadable).then(|| {
-                "warning: the order's record of held values was erased, and this run replaces it, so specify all keys and filters of the order".to_owned()
+            shown.notes.extend(matches!(record.state, RecordState::Unreadable(_)).then(|| {
+                "warning: the order's record of held values was erased, so specify all keys and filters of the order. If this run finds values, it replaces the record; otherwise the order stays open until an operator runs `scribe erasure cancel`".to_owned()
             }));
             // A request may be cancelled, so the file's search must meet its versions again.
             let requested = oldest_version(&values).filter(|_| !shown.earlier.waiting.is_empty());

@@ -164,7 +164,7 @@ pub(super) fn status_of(
     let mut is_open = false;
     let is_recorded = match record {
         RecordState::Absent => false,
-        RecordState::Unreadable => {
+        RecordState::Unreadable(_) => {
             is_open = status.began_ms.is_some() || sees(Keys::one(&record_key(reference)));
             is_open
         }
