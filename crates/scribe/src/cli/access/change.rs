@@ -95,13 +95,11 @@ pub(super) async fn archived(
 
 /// Waits for the archive to hold all changes so far, including those of erase permissions.
 pub(super) async fn wait_for_archive(client: &Client) -> Result<Option<bool>, Failure> {
-    match client.access_when_archived().await {
-        Ok(access) => Ok(access.archived),
-        // During an upgrade, the node may still run 0.1.6, which does not report on the archive after a change either.
-        Err(error) if error.code() == Some(ErrorCode::UnknownParameter) => Ok(None),
-        Err(error) => Err(Failure::from(error)
-            .after("the rules are in force, but the node did not say whether they are archived")),
-    }
+    let access = client.access_when_archived().await.map_err(|error| {
+        Failure::from(error)
+            .after("the rules are in force, but the node did not say whether they are archived")
+    })?;
+    Ok(access.archived)
 }
 
 /// As [`change_with_sign_in`], for principals alone.
