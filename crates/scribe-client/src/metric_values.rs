@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::Client;
-
 /// The value of each series, by its name and labels as the node wrote them.
 pub fn parse(text: &str) -> BTreeMap<String, f64> {
     let values = text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| {
@@ -11,13 +9,6 @@ pub fn parse(text: &str) -> BTreeMap<String, f64> {
         Some((series.to_owned(), value.parse().ok()?))
     });
     values.collect()
-}
-
-/// The size of the evicted segments that the node may have to read from the archive to build columns. No other route
-/// reports it. `None` if the metrics cannot be read, or the node's version does not have this one.
-pub async fn column_evicted_bytes(client: &Client) -> Option<u64> {
-    let values = parse(&client.metrics().await.ok()?);
-    values.get("scribe_column_evicted_bytes").map(|bytes| *bytes as u64)
 }
 
 #[cfg(test)]

@@ -790,6 +790,9 @@ pub struct ArchiveState {
     #[schema(nullable = false)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plain_bytes: Option<u64>,
+    /// The most that this node reads from the archive to build columns, in bytes before compression.
+    #[serde(default)]
+    pub column_evicted_bytes: u64,
 }
 
 /// Where a node's cosigning key is announced: a system entry whose inclusion can be proved.

@@ -61,9 +61,9 @@ fn cosigned_ms(note: &str) -> Option<u64> {
 pub(crate) async fn archive(State(app): State<App>) -> Reply {
     // A node that lags would say that the archive holds all entries.
     app.node.base().barrier().await?;
-    let status =
-        app.node.components().archiving.archive_status().ok_or_else(ApiError::no_archive)?;
-    let (stored_bytes, plain_bytes) = app.node.components().archiving.archive_bytes().unzip();
+    let archiving = &app.node.components().archiving;
+    let status = archiving.archive_status().ok_or_else(ApiError::no_archive)?;
+    let (stored_bytes, plain_bytes) = archiving.archive_bytes().unzip();
     Ok(json_reply(&ArchiveState {
         url: status.url,
         size: status.size.get(),
@@ -71,9 +71,10 @@ pub(crate) async fn archive(State(app): State<App>) -> Reply {
         behind_ms: status.behind_ms,
         problem: status.problem,
         taken: status.taken,
-        recorded: record_of(app.node.components().archiving.archive_record().as_deref()),
+        recorded: record_of(archiving.archive_record().as_deref()),
         stored_bytes,
         plain_bytes,
+        column_evicted_bytes: archiving.column_evicted_bytes(),
     }))
 }
 

@@ -92,6 +92,11 @@ impl Archiving {
         archive.options.bucket.known_bytes().filter(|_| leads && is_listed && !archive.has_gap())
     }
 
+    /// The most that building columns reads from the archive.
+    pub fn column_evicted_bytes(&self) -> u64 {
+        self.base.store.evicted_bytes_for_columns()
+    }
+
     /// Counters of this node's requests to the archive; `None` without one.
     pub fn archive_stats(&self) -> Option<&BucketStats> {
         Some(self.state.archive.as_ref()?.options.bucket.stats())

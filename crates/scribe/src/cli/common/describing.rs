@@ -4,7 +4,6 @@ use scribe_client::description_list::{
     DescriptionListError, ListChange, ListDefect, ListEdit, StoredList,
 };
 use scribe_client::erasure_list::{entries, is_open, overlaps};
-use scribe_client::metric_values::column_evicted_bytes;
 use scribe_client::wire::ErasureAction;
 use scribe_client::{Client, Keys};
 use scribe_proof::description::LIST_KEY;
@@ -91,8 +90,7 @@ async fn warn_of_retention(client: &Client) {
 
 /// Says what the nodes may fetch for a new description, because reading an archive can cost money.
 async fn note_archive_reads(client: &Client) {
-    let evicted = column_evicted_bytes(client).await;
-    if let Some(bytes) = evicted.filter(|bytes| *bytes > 0) {
+    if let Ok(bytes @ 1..) = client.archive().await.map(|archive| archive.column_evicted_bytes) {
         say(format_args!(
             "note: each node will read the evicted segments that lack columns for this description from the archive, \
              once: at most {} before compression",
