@@ -15,9 +15,6 @@ use super::sorter::Sizes;
 use crate::access::rules::Rules;
 use crate::ledger::erasures::{EntryContext, Erasures};
 
-pub(crate) const UNCOVERED: &str =
-    "salt, metadata and value are missing, and no erasure covers the entry";
-
 /// The erasure entries so far, and what their rules depend on.
 pub(crate) struct Obeyed {
     pub(crate) erasures: Arc<Erasures>,
@@ -79,7 +76,7 @@ pub(crate) fn wrong_put(
 ) -> Option<(String, &'static str)> {
     match erasures.erased_by(key, index) {
         None if is_missing => Some((
-            UNCOVERED.to_owned(),
+            "salt, metadata and value are missing, and no erasure covers the entry".to_owned(),
             "this is loss, not erasure, unless the source lags behind the ledger: audit another node",
         )),
         Some(by) if !is_missing && gone.contains(by) => Some((

@@ -265,7 +265,8 @@ impl Lineage {
                     && item.is_put()
                     && let Some((reason, hint)) = wrong_put(erasures, put, is_missing, gone)
                 {
-                    first = Some((item.index(), finding("", reason, item, offset).hint(hint)));
+                    let found = finding("", reason, item, offset).hint(hint);
+                    first = Some((item.index(), Finding { is_missing_value: is_missing, ..found }));
                 }
             },
         )?;

@@ -142,6 +142,9 @@ pub struct Finding {
     pub reason: String,
     /// What may explain it, and what to do.
     pub hint: Option<Box<str>>,
+    /// The entry has no value, and no erasure covers it.
+    #[serde(skip)]
+    is_missing_value: bool,
 }
 
 impl Finding {

@@ -27,7 +27,6 @@ use self::ledger::Ledger;
 use self::segment::{FrameRules, Job, Shared};
 use self::tail::OpenJob;
 use super::checkpoint::{self, expect_kept};
-use super::erasures::UNCOVERED;
 use super::lineage::Lineage;
 use super::parallel::in_order;
 use super::values::Values;
@@ -80,7 +79,7 @@ pub fn audit(
 fn unless_unstarted(directory: &Path, error: AuditError) -> AuditError {
     match error {
         AuditError::Finding(finding)
-            if finding.reason == UNCOVERED && directory.join("RESTORED-ERASURES").exists() =>
+            if finding.is_missing_value && directory.join("RESTORED-ERASURES").exists() =>
         {
             AuditError::User {
                 message: "an audit needs each erasure in the log, found a restore whose later erasures await its first start"
