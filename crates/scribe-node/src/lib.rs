@@ -15,4 +15,4 @@ pub mod publisher;
 pub mod sequencer;
 
 pub use scribe_protocol::zones;
-use scribe_store::{access, archive, codec, keys, ledger, limits, store, world};
+use scribe_store::{access, archive, codec, keys, ledger, limits, not_ready, store, world};

@@ -14,6 +14,6 @@ pub mod compress;
 pub mod keys;
 pub mod ledger;
 pub mod limits;
-mod not_ready;
+pub mod not_ready;
 pub mod store;
 pub mod world;

@@ -1,6 +1,9 @@
 //! Why a read fails.
 
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_protocol::wire::NotReady;
+
+use crate::publisher::error::StateEntryError;
 
 /// Why a read was not answered.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -19,6 +22,14 @@ pub enum ReadError {
     /// No answer is possible now. A later attempt may succeed.
     #[error("reads are not possible now: {0}")]
     Unavailable(String),
+    /// As [`Self::Unavailable`], but it is known what the read waits for.
+    #[error("reads are not possible now: {message}")]
+    NotReady {
+        /// What the read waits for.
+        work: NotReady,
+        /// The whole reason.
+        message: String,
+    },
     /// This node does not lead.
     #[error("this node does not lead")]
     NotLeader {
@@ -43,11 +54,31 @@ pub enum ReadError {
 
 impl From<std::io::Error> for ReadError {
     fn from(error: std::io::Error) -> Self {
-        match error.kind() {
-            std::io::ErrorKind::InvalidData => Self::Damaged(error.to_string()),
-            // An evicted entry, and the archive does not answer.
-            std::io::ErrorKind::HostUnreachable => Self::Unavailable(error.to_string()),
-            _ => Self::Io(error.to_string()),
+        let message = error.to_string();
+        match (error.kind(), crate::not_ready::cause_of(&error)) {
+            (std::io::ErrorKind::InvalidData, _) => Self::Damaged(message),
+            (_, Some(work)) => Self::NotReady { work, message },
+            // An evicted entry, and this node has no archive.
+            (std::io::ErrorKind::HostUnreachable, None) => Self::Unavailable(message),
+            _ => Self::Io(message),
+        }
+    }
+}
+
+impl From<StateEntryError> for ReadError {
+    fn from(error: StateEntryError) -> Self {
+        match error {
+            StateEntryError::NotReady { work, message } => Self::NotReady { work, message },
+            error => unavailable(error),
+        }
+    }
+}
+
+impl From<ReadError> for StateEntryError {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::NotReady { work, message } => Self::NotReady { work, message },
+            error => Self::failed(error),
         }
     }
 }

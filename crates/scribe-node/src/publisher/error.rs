@@ -117,7 +117,7 @@ pub(crate) enum TreeHeadError {
 /// Why this node has no state of the keys or of a field index.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StateEntryError {
-    /// This node or too many voters are still sorting. Retry later. `message` includes the words of `work`.
+    /// This node or too many voters are still sorting, or a read has to wait. Retry later. `message` includes the words of `work`.
     #[error("{message}")]
     NotReady { work: NotReady, message: String },
     /// Retrying does not help.
@@ -140,11 +140,14 @@ impl StateEntryError {
         Self::Failed(cause.to_string())
     }
 
-    /// The error of a request for a state. Members exchange only its message, so this is the one place
-    /// that recovers the variant.
+    /// The error of a request for a state. Members exchange only its message.
     pub(super) fn from_leader(error: &CallError) -> Self {
         let message = error.to_string();
-        match NotReady::in_reason(&message) {
+        Self::new(NotReady::in_reason(&message), message)
+    }
+
+    pub(super) fn new(work: Option<NotReady>, message: String) -> Self {
+        match work {
             Some(work) => Self::NotReady { work, message },
             None => Self::Failed(message),
         }

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::error::StateEntryError;
 use crate::limits;
+use crate::not_ready::cause_of;
 use crate::store::Store;
 use crate::store::fields::{Declared, FieldIndex, FieldIndexes};
 use crate::store::order::{Leaves, Sorted, Sorter, Superseded};
@@ -272,18 +273,20 @@ impl Sorting {
                     Err(error) if !Superseded::is(&error) => break Err(error),
                     Err(_) if covered.is_none() && size < store.applied_size() => {}
                     // Nothing is wrong with the index.
-                    Err(superseded) => return Err(superseded.to_string()),
+                    Err(superseded) => return Err(StateEntryError::failed(superseded)),
                     sorted => break sorted,
                 }
             };
-            let sorted = sorted.map_err(|error| match &subject.field {
-                None => format!("the ledger cannot be sorted by key: {error}"),
-                Some(index) => format!(
-                    "the index of {} below {} cannot be built: {error}",
-                    index.rule.field, index.rule.prefix
-                ),
+            let sorted = sorted.map_err(|error| {
+                let what = match subject.field.as_ref().map(|index| &index.rule) {
+                    None => "the ledger cannot be sorted by key".to_owned(),
+                    Some(rule) => {
+                        format!("the index of {} below {} cannot be built", rule.field, rule.prefix)
+                    }
+                };
+                StateEntryError::new(cause_of(&error), format!("{what}: {error}"))
             });
-            *subject.work.problem.lock() = sorted.as_ref().err().cloned();
+            *subject.work.problem.lock() = sorted.as_ref().err().map(ToString::to_string);
             if sorted.is_ok() {
                 subject.work.failures.store(0, Relaxed);
             } else if subject.work.failures.fetch_add(1, Relaxed) == 0 {
@@ -296,7 +299,6 @@ impl Sorting {
             .await
             .map_err(StateEntryError::failed)?
             .map_err(StateEntryError::failed)?
-            .map_err(StateEntryError::Failed)
     }
 
     /// The state of exactly `covered` leaves.

@@ -1,7 +1,7 @@
 //! Why a node says "not yet", with its progress.
 //!
-//! A client reads the field `not_ready`. But inside a node and between members the reason travels as text, which a member
-//! of another release must understand. So the words are a format, and only this module writes and reads them.
+//! A client reads the field `not_ready`. But between members the reason travels as text, which a member of another
+//! release must understand. So the words are a format, and only this module writes and reads them.
 
 use std::fmt;
 
@@ -85,7 +85,7 @@ impl NotReady {
         matches!(self.cause, NotReadyCause::BuildingIndex | NotReadyCause::VotersBuildIndex)
     }
 
-    /// Finds it in the reason of an error.
+    /// Finds it in the reason that a member has sent.
     #[doc(hidden)]
     #[must_use]
     pub fn in_reason(reason: &str) -> Option<NotReady> {

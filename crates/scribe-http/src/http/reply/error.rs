@@ -416,7 +416,7 @@ impl ApiError {
                 "the write may or may not have been appended",
             )
             .hint("retry with the same Idempotency-Key; without one, read the key first"),
-            AppendError::Unavailable(reason) => ApiError::unavailable(reason),
+            AppendError::Unavailable(reason) => ApiError::from_leader(reason),
             AppendError::NotAllowed(refusal) => refusal.into(),
             AppendError::Erased => ApiError::new(ErrorCode::Erased, error.to_string()).hint(
                 "nothing was appended now; a new idempotency key would write the value again",
@@ -446,17 +446,21 @@ impl ApiError {
 
     /// This node cannot answer now; another one may.
     pub(crate) fn unavailable(reason: impl Display) -> ApiError {
-        let reason = reason.to_string();
+        ApiError::not_ready(None, reason.to_string())
+    }
+
+    /// As [`ApiError::unavailable`], with what the request waits for.
+    pub(crate) fn not_ready(work: Option<NotReady>, reason: String) -> ApiError {
         let (reason, hint) = crate::codec::split_hint(&reason);
         let mut error =
             ApiError::new(ErrorCode::Unavailable, format!("the node is unavailable: {reason}"));
-        error.0.problem.not_ready = NotReady::in_reason(reason);
+        error.0.problem.not_ready = work;
         error.hint_if_any(hint).retry_after(1_000)
     }
 
-    /// A field index is being built. docs/api.md promises `tree_size` with this error.
-    pub(crate) fn building(reason: impl Display, size: TreeSize) -> ApiError {
-        ApiError::unavailable(reason).about_tree_size(size)
+    /// The leader cannot make a change now. Members exchange only the text of its reason.
+    fn from_leader(reason: String) -> ApiError {
+        ApiError::not_ready(NotReady::in_reason(&reason), reason)
     }
 
     fn internal(what: impl Display) -> ApiError {
@@ -535,6 +539,7 @@ impl From<ReadError> for ApiError {
                 size,
             ),
             ReadError::Unavailable(reason) => ApiError::unavailable(reason),
+            ReadError::NotReady { work, message } => ApiError::not_ready(Some(work), message),
             ReadError::NotLeader { leader } => ApiError::not_leader(leader),
             ReadError::Erased { index, by } => ApiError::erased(index, by, false),
             ReadError::Damaged(what) => {
@@ -641,7 +646,7 @@ impl From<AdminError> for ApiError {
         let refused = match &error {
             AdminError::Refused { rule, .. } => ApiError::new(ErrorCode::ClusterRefused, rule),
             AdminError::Unavailable(reason) => {
-                return ApiError::unavailable(reason)
+                return ApiError::from_leader(reason.clone())
                     .hint("the change may have been made: check /v1/cluster before you retry");
             }
             AdminError::Token(_) | AdminError::Files(_) => ApiError::internal(&error),
@@ -702,16 +707,19 @@ mod tests {
 
     #[test]
     fn refusal_has_its_cause_and_progress_as_a_field() {
-        let sent = |reason: String| -> Value {
-            let problem = ApiError::from(ReadError::Unavailable(reason)).into_problem();
-            serde_json::from_slice(&to_json(&problem)).unwrap()
+        let sent = |error: ApiError| -> Value {
+            serde_json::from_slice(&to_json(&error.into_problem())).unwrap()
         };
-        let building = sent(NotReady::new(NotReadyCause::BuildingIndex).at(12, 70).to_string());
+        let work = NotReady::new(NotReadyCause::BuildingIndex).at(12, 70);
+        let words = work.to_string();
+        let building = sent(ReadError::NotReady { work, message: "wait".to_owned() }.into());
         assert_eq!(building["code"], "unavailable");
         assert_eq!(
             building["not_ready"],
             json!({"cause": "building_index", "done": 12, "total": 70})
         );
-        assert_eq!(sent("the node has stopped".to_owned()).get("not_ready"), None);
+        let forwarded = ApiError::from_append(AppendError::Unavailable(words.clone()), false);
+        assert_eq!(sent(forwarded)["not_ready"], building["not_ready"]);
+        assert_eq!(sent(ReadError::Unavailable(words).into()).get("not_ready"), None);
     }
 }

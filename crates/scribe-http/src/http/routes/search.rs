@@ -84,8 +84,9 @@ async fn refusal(
     error: SearchError,
 ) -> ApiError {
     match (error, search) {
-        (SearchError::Building(reason), _) => {
-            ApiError::building(reason, app.node.base().applied_size())
+        // docs/api.md promises `tree_size` while an index is being built.
+        (SearchError::Read(ReadError::NotReady { work, message }), _) if work.is_field_index() => {
+            ApiError::not_ready(Some(work), message).about_tree_size(app.node.base().applied_size())
         }
         // The cursor may be from a node that is further.
         (SearchError::Read(ReadError::BeyondTree { asked, size }), _) => {

@@ -140,8 +140,7 @@ impl Proofs {
         }
         let deadline = Proofs::cosignature_deadline();
         twice(async || {
-            let state = self.state_covering(&self.base.sorting().keys, covers).await;
-            let state = state.map_err(unavailable)?;
+            let state = self.state_covering(&self.base.sorting().keys, covers).await?;
             let state = self.cosigned(state, deadline).await;
             // From warm caches, this answer takes less time than the way to another thread and back.
             if question.claim() == Claim::Latest
@@ -333,10 +332,7 @@ impl Proofs {
             return Ok(known.filter(|known| covers(known.covered(), size)));
         }
         let index = published.size.last_index().unwrap_or_default();
-        let Some(entry) = self.base.read_entry(index).await.map_err(StateEntryError::failed)?
-        else {
-            return Ok(None);
-        };
+        let Some(entry) = self.base.read_entry(index).await? else { return Ok(None) };
         let leaf = entry.parsed().map_err(StateEntryError::failed)?;
         let said =
             subject_of(&leaf, index, &self.base.sorting().keys, std::slice::from_ref(subject));
@@ -379,7 +375,7 @@ impl Proofs {
             proofs.state.proved_states.lock().insert(id, Arc::clone(&state));
             Ok::<_, ReadError>(Some(state))
         });
-        proved.await.map_err(StateEntryError::failed)?.map_err(StateEntryError::failed)
+        Ok(proved.await.map_err(StateEntryError::failed)??)
     }
 
     /// As leader, writes a state entry and publishes the tree head that ends with it, unless the newest state covers

@@ -35,9 +35,6 @@ pub enum SearchError {
     /// The ledger has no index of this prefix and field.
     #[error("the ledger has no index of this prefix and field")]
     NoIndex,
-    /// This node or too many voters are still building the index. Retry later.
-    #[error("reads are not possible now: {0}")]
-    Building(String),
     /// The read failed.
     #[error(transparent)]
     Read(#[from] ReadError),
@@ -45,12 +42,7 @@ pub enum SearchError {
 
 impl From<StateEntryError> for SearchError {
     fn from(error: StateEntryError) -> Self {
-        match error {
-            StateEntryError::NotReady { work, message } if work.is_field_index() => {
-                Self::Building(message)
-            }
-            error => Self::Read(unavailable(error)),
-        }
+        Self::Read(error.into())
     }
 }
 

@@ -140,6 +140,10 @@ fn scrub_calls_no_segment_good_while_the_erasures_are_unknown() {
     store.0.mask.is_known.store(false, Ordering::Release);
     let error = store.check_archived(&segment).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::HostUnreachable, "{error}");
+    let wrapped =
+        io::Error::from(crate::store::error::StoreError::io("check", Path::new(DIR), error));
+    let cause = crate::not_ready::cause_of(&wrapped).map(|work| work.cause);
+    assert_eq!(cause, Some(crate::not_ready::Cause::RebuildingKeyIndex));
 }
 
 #[test]
