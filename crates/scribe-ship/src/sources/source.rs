@@ -28,7 +28,7 @@ use super::logs::samples::{SampleCache, Walker};
 use super::notice::Notice;
 use super::position::{Batch, Gap, GapKind, Header, Number, Position, State};
 use super::row_keys::{KnownKeys, key_of, numbered};
-use super::settings::recorded::Recorded;
+use super::settings::recorded::SourceRecords;
 use super::settings::resolve::{Flags, resolve};
 use super::settings::{Depth, Settings};
 use super::status::Status;
@@ -96,7 +96,7 @@ impl<'a> Source<'a> {
         mut lister: Lister,
         status: Status,
     ) -> Result<Source<'a>, Error> {
-        let recorded = Recorded::read(ledger, &flags.header)?;
+        let recorded = SourceRecords::read(ledger, &flags.header)?;
         let settings = resolve(flags, &recorded, kind, &facts_of(&mut lister))?;
         Ok(Source::new(ledger, settings, lister, status))
     }

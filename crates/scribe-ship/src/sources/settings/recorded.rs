@@ -7,21 +7,21 @@ use crate::sources::error::Error;
 use crate::sources::ledger::Ledger;
 use crate::sources::position::{Header, Record};
 
-pub(crate) enum Recorded {
+pub(crate) enum SourceRecords {
     /// The source has no record yet. These others send to its stream, with their names.
     New { others: Vec<(String, Record)> },
     /// `first_position` decides the kind, and `record` all else.
     Existing { record: Record, first_position: Option<Record> },
 }
 
-impl Recorded {
-    pub(crate) fn read(ledger: &dyn Ledger, header: &Header) -> Result<Recorded, Error> {
+impl SourceRecords {
+    pub(crate) fn read(ledger: &dyn Ledger, header: &Header) -> Result<SourceRecords, Error> {
         Ok(match record_of(ledger, header)? {
-            Some(record) => Recorded::Existing {
+            Some(record) => SourceRecords::Existing {
                 record,
                 first_position: first_of(ledger, &[header.position_key(1)])?,
             },
-            None => Recorded::New { others: sources_of_stream(ledger, header)? },
+            None => SourceRecords::New { others: sources_of_stream(ledger, header)? },
         })
     }
 }

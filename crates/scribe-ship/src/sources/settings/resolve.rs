@@ -3,7 +3,7 @@
 use scribe_events::input::InputFormat;
 use scribe_proof::readable;
 
-use super::recorded::{Recorded, expect_row_key_of_stream};
+use super::recorded::{SourceRecords, expect_row_key_of_stream};
 use super::splitting::{Splitting, is_document};
 use super::{Depth, Settings};
 use crate::kinds::{Form, Kind};
@@ -49,20 +49,20 @@ enum RowKey {
 /// The flags contradict the source's kind or the stream's row key, or the files need `--row-key` and it is missing.
 pub(crate) fn resolve(
     Flags { header, format }: Flags,
-    recorded: &Recorded,
+    recorded: &SourceRecords,
     named_kind: Option<&'static Kind>,
     files: &impl FileFacts,
 ) -> Result<Settings, Error> {
     let (kind, has_unrecorded_kind) = match recorded {
-        Recorded::Existing { first_position: Some(first), .. } => match &first.log_kind {
+        SourceRecords::Existing { first_position: Some(first), .. } => match &first.log_kind {
             Some(name) => (Some(recorded_kind(&header.name, name, named_kind)?), false),
             None => (named_kind, named_kind.is_some()),
         },
         _ => (named_kind, false),
     };
     let (format, first_depth) = match recorded {
-        Recorded::Existing { record, .. } => (recorded_format(format, record), Depth::Whole),
-        Recorded::New { .. } => first_format(format, kind, files),
+        SourceRecords::Existing { record, .. } => (recorded_format(format, record), Depth::Whole),
+        SourceRecords::New { .. } => first_format(format, kind, files),
     };
     let choice = choose_row_key(&format, recorded, kind, files);
     let (row_key, required_name) = match &choice {
@@ -70,7 +70,7 @@ pub(crate) fn resolve(
         RowKey::DeliveredOnce(part) => (Vec::new(), Some(*part)),
         RowKey::Undecided => (Vec::new(), None),
     };
-    if let Recorded::New { others } = recorded {
+    if let SourceRecords::New { others } = recorded {
         expect_row_key_of_stream(others, &row_key)?;
     }
     let settings = Settings::new(header, InputFormat { row_key, ..format }, kind);
@@ -143,13 +143,13 @@ fn first_format(
 /// Without `--row-key`, a source of a kind keeps its key, and a new one follows the other sources of its stream.
 fn choose_row_key(
     format: &InputFormat,
-    recorded: &Recorded,
+    recorded: &SourceRecords,
     kind: Option<&Kind>,
     files: &impl FileFacts,
 ) -> RowKey {
     let (own, earlier) = match recorded {
-        Recorded::Existing { record, .. } => (Some(record), vec![record]),
-        Recorded::New { others } => (None, others.iter().map(|(_, other)| other).collect()),
+        SourceRecords::Existing { record, .. } => (Some(record), vec![record]),
+        SourceRecords::New { others } => (None, others.iter().map(|(_, other)| other).collect()),
     };
     // A source of an earlier release may have a field of that name as its key.
     if format.row_key == [NO_ROW_KEY] && own.is_none_or(|own| own.row_key != [NO_ROW_KEY]) {
@@ -178,10 +178,10 @@ fn choose_row_key(
 
 fn expect_no_need_of_row_key(
     Settings { header, format, .. }: &Settings,
-    recorded: &Recorded,
+    recorded: &SourceRecords,
     files: &impl FileFacts,
 ) -> Result<(), Error> {
-    if let Recorded::Existing { record, .. } = recorded {
+    if let SourceRecords::Existing { record, .. } = recorded {
         // Loading the source says what differs.
         if record.stream != header.stream || record.splitting != header.splitting {
             return Ok(());

@@ -2,7 +2,7 @@
 
 use scribe_events::input::InputFormat;
 
-use super::recorded::Recorded;
+use super::recorded::SourceRecords;
 use super::resolve::{FileFacts, Flags, resolve};
 use super::splitting::Splitting;
 use super::{Depth, Settings};
@@ -31,7 +31,7 @@ impl FileFacts for &str {
 
 fn settings(
     format: InputFormat,
-    recorded: &Recorded,
+    recorded: &SourceRecords,
     kind: Option<&str>,
     file: &str,
 ) -> Result<Settings, Error> {
@@ -39,13 +39,13 @@ fn settings(
     resolve(Flags { header, format }, recorded, kind.map(|name| Kind::named(name).unwrap()), &file)
 }
 
-fn existing(splitting: &str) -> Recorded {
+fn existing(splitting: &str) -> SourceRecords {
     let record = Record {
         stream: "audit/app".to_owned(),
         splitting: splitting.to_owned(),
         ..Record::default()
     };
-    Recorded::Existing { first_position: Some(record.clone()), record }
+    SourceRecords::Existing { first_position: Some(record.clone()), record }
 }
 
 fn keyless() -> InputFormat {
@@ -97,7 +97,7 @@ fn record_completes_the_flags_and_never_overrides_them() {
 
 #[test]
 fn new_source_follows_its_kind_and_its_files() {
-    let new = Recorded::New { others: Vec::new() };
+    let new = SourceRecords::New { others: Vec::new() };
     for (kind, file, splitting, row_key, depth) in [
         (None, "a.log", "--lines", "", Depth::Json),
         (Some("okta"), "a.log", "--events-in .", "uuid", Depth::Whole),
