@@ -16,11 +16,12 @@ use super::files::reading::{Events, Progress};
 use super::files::snapshot::Snapshot;
 use super::files::survey::SurveyedFile;
 use super::ledger::{History, Order};
+use super::logs::identity::Identity;
 use super::notice::Notice;
 use super::position::{Batch, Number, Span};
 use super::row_keys::{KeyHash, KeylessRows, KnownKeys, key_of, numbered};
 use super::settings::Depth;
-use super::source::{Identity, Source};
+use super::source::Source;
 
 /// The earlier rows whose keys are found so far.
 #[derive(Default)]

@@ -16,6 +16,7 @@ use super::files::survey::SurveyedFile;
 use super::ledger::{History, Order};
 use super::logs::catalog::KnownPosition;
 use super::logs::compare::Comparison;
+use super::logs::identity::Identity;
 use super::logs::walk::Overlap;
 use super::matching::Fate;
 use super::notice::count_of;
@@ -23,7 +24,7 @@ use super::position::{Batch, Gap, Number, Position, State};
 use super::private_hash::private_hash;
 use super::row_keys::KeylessRows;
 use super::settings::Depth;
-use super::source::{Identity, Source};
+use super::source::Source;
 
 /// A follower has sent each line that is older than this.
 const FOLLOWER_LAG: Duration = Duration::from_secs(3);

@@ -7,9 +7,10 @@ use super::files::listing::FileListing;
 use super::files::reading::{Events, Progress};
 use super::files::survey::SurveyedFile;
 use super::logs::edits::Relation;
+use super::logs::identity::Identity;
 use super::matching::RowMatches;
 use super::position::Number;
-use super::source::{Identity, Source};
+use super::source::Source;
 
 pub(super) enum Action {
     /// Send the events after those of the file's position, except for those that it shares with other files.

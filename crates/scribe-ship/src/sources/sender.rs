@@ -22,6 +22,7 @@ use super::files::reading::Progress;
 use super::files::snapshot::Snapshot;
 use super::files::survey::SurveyedFile;
 use super::logs::compare::SHARED_EVENTS_MAX;
+use super::logs::identity::Identity;
 use super::logs::walk::Overlap;
 use super::matching::RowMatches;
 use super::notice::{Difference, Notice, count_of};
@@ -30,7 +31,7 @@ use super::private_hash::private_hash;
 use super::settings::Depth;
 use super::settings::splitting::is_document;
 use super::skipped_files::{Reason, SkippedFiles};
-use super::source::{Identity, Source};
+use super::source::Source;
 use super::status::Status;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -4,5 +4,6 @@ pub(super) mod catalog;
 pub(super) mod compare;
 pub(super) mod edits;
 mod handmade;
+pub(super) mod identity;
 pub(super) mod samples;
 pub(super) mod walk;
