@@ -4,7 +4,6 @@
 //! erased rows; the stream, if the token may read it; and files that begin with the rows of a position.
 
 use std::collections::{HashMap, HashSet};
-use std::rc::Rc;
 
 use scribe_client::ErrorCode;
 use scribe_convert::shell_word;
@@ -94,12 +93,12 @@ impl Source<'_> {
         listing: &FileListing,
     ) -> Result<Vec<(KeyHash, Span)>, Error> {
         // The files are matched with their positions in the way that they were sent: without the key.
-        let keyed = Rc::clone(&self.settings);
-        self.settings = Rc::new(keyed.without_row_key());
+        let keyless = self.catalog.settings().without_row_key();
+        let keyed = self.catalog.replace_settings(keyless);
         let names = keyed.format().row_key.clone();
         let mut earlier = EarlierRows { names, ..EarlierRows::default() };
         let searched = self.search_earlier_rows(listing, &mut earlier);
-        self.settings = keyed;
+        self.catalog.replace_settings(keyed);
         let unknown = searched?.saturating_sub(earlier.found.len() as u64);
         earlier.keys.newest = self.keys.newest;
         self.keys = earlier.keys;
@@ -136,7 +135,7 @@ impl Source<'_> {
         search(self, unchanged, earlier)?;
         let (mut rows, mut may_read) = (0, true);
         for number in 1..=self.catalog.len() {
-            let mut spans = self.walker().spans(number);
+            let mut spans = self.catalog.spans(number);
             while let Some((span, is_own)) = spans.read()? {
                 rows += if is_own { span.batch.events() } else { 0 };
                 may_read = may_read && (!is_own || self.search_stream(span, earlier)?);
@@ -169,11 +168,12 @@ impl Source<'_> {
             Some(number) => {
                 Identity::Own(number, Progress::at(self.catalog.get(number).position.cursor))
             }
-            None => self.identify(file, listing)?,
+            None if self.is_from_end => return Ok(()),
+            None => self.catalog.identify(file, listing)?,
         };
         let Some((number, sent)) = identity.continuation() else { return Ok(()) };
         let mut events = Events::open(&file.snapshot, self.format(), Progress::default())?;
-        for (row, place) in self.walker().places(number, sent.cursor().events)? {
+        for (row, place) in self.catalog.places(number, sent.cursor().events)? {
             let Some(event) = events.read()? else { break };
             earlier.add(&event.bytes, place, (number, row));
         }

@@ -6,15 +6,14 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::decision::{Action, Decision};
+use super::decision::{Action, Decision, decide};
 use super::equality::digest_of;
 use super::error::{Error, FileProblem, ProblemKind};
 use super::files::listing::{FileListing, shown};
-use super::files::reading::{Events, Progress};
 use super::files::snapshot::Snapshot;
 use super::files::survey::SurveyedFile;
 use super::ledger::{History, Order};
-use super::logs::catalog::KnownPosition;
+use super::logs::catalog::{Catalog, KnownPosition};
 use super::logs::compare::Comparison;
 use super::logs::identity::Identity;
 use super::logs::walk::Overlap;
@@ -65,235 +64,221 @@ impl CheckReport {
     }
 }
 
-impl Source<'_> {
-    /// # Errors
-    /// The ledger refuses, or the files are rotated all the time.
-    pub fn check(&mut self) -> Result<CheckReport, Error> {
-        for _ in 0..ATTEMPTS_MAX {
-            match self.check_once() {
-                Err(Error::FileChanged | Error::Outdated) => {}
-                done => return done,
-            }
+/// # Errors
+/// The ledger refuses, or the files are rotated all the time.
+pub fn check(mut source: Source<'_>) -> Result<CheckReport, Error> {
+    for _ in 0..ATTEMPTS_MAX {
+        match check_once(&mut source) {
+            Err(Error::FileChanged | Error::Outdated) => {}
+            done => return done,
         }
-        Err(Error::refused(
-            "the files or the positions changed under each of five checks",
-            "check again when no file is rotated",
-        ))
     }
+    Err(Error::refused(
+        "the files or the positions changed under each of five checks",
+        "check again when no file is rotated",
+    ))
+}
 
-    fn check_once(&mut self) -> Result<CheckReport, Error> {
-        self.load()?;
-        let listing = self.list();
-        self.expect_matches(&listing)?;
-        let mut report = CheckReport::default();
-        listing.problems.iter().for_each(|(path, problem)| report.add_unchecked(path, problem));
-        let mut snapshots = Vec::new();
-        for listed in listing.files.iter().filter(|file| file.stamp.size > 0) {
-            match Snapshot::take(listed) {
-                Ok(snapshot) => snapshots.push(snapshot),
-                Err(Error::File(problem)) => report.add_unchecked(&listed.path, &problem),
-                Err(error) => return Err(error),
-            }
+fn check_once(source: &mut Source<'_>) -> Result<CheckReport, Error> {
+    source.load()?;
+    let listing = source.list();
+    source.expect_matches(&listing)?;
+    let mut report = CheckReport::default();
+    listing.problems.iter().for_each(|(path, problem)| report.add_unchecked(path, problem));
+    let mut snapshots = Vec::new();
+    for listed in listing.files.iter().filter(|file| file.stamp.size > 0) {
+        match Snapshot::take(listed) {
+            Ok(snapshot) => snapshots.push(snapshot),
+            Err(Error::File(problem)) => report.add_unchecked(&listed.path, &problem),
+            Err(error) => return Err(error),
         }
-        let is_unsent = |snapshot: &&Snapshot| self.complete_position(&snapshot.file).is_none();
-        if let Some(age) = snapshots
-            .iter()
-            .filter(is_unsent)
-            .map(Snapshot::age)
-            .min()
-            .filter(|age| *age < FOLLOWER_LAG)
-        {
-            std::thread::sleep(FOLLOWER_LAG - age);
-            self.load()?;
-        }
-        let mut unread = snapshots.iter().map(|snapshot| snapshot.file.stamp.size).sum();
-        self.status.counts().bytes_to_read = unread;
-        if self.has_keyless_rows() {
-            self.find_earlier_keys(&listing)?;
-        }
-        let (mut files, mut counted) = (Vec::new(), HashSet::new());
-        for snapshot in snapshots {
-            self.status.counts().unread_bytes = unread;
-            let listed = snapshot.file.clone();
-            unread -= listed.stamp.size;
-            let checked = self.survey(snapshot, Depth::Whole).and_then(|file| {
-                let identity = self.identify(&file, &listing)?;
-                if self.has_row_key() {
-                    return self.check_rows(&file, &listing, &mut counted, &mut report);
-                }
-                files.push((file, identity));
-                Ok(())
-            });
-            match checked {
-                Ok(()) => {}
-                Err(Error::File(problem)) => report.add_unchecked(&listed.path, &problem),
-                Err(error) => return Err(error),
-            }
-        }
-        self.check_events(files, &listing, &mut report)?;
-        report.keyless_rows = self.keys.keyless_rows;
-        report.gaps = self.recorded_gaps()?;
-        Ok(report)
     }
-
-    /// Counts the events of all files of a source that has no row key.
-    fn check_events(
-        &mut self,
-        mut files: Vec<(SurveyedFile, Identity)>,
-        listing: &FileListing,
-        report: &mut CheckReport,
-    ) -> Result<(), Error> {
-        if self.note_rotations(&files) {
-            for (file, identity) in &mut files {
-                if !matches!(identity, Identity::Known(_, found) if !found.is_shorter) {
-                    // The events of a file that cannot be identified count as missing.
-                    *identity = match self.identify(file, listing) {
-                        Err(Error::File(_)) => Identity::New(None),
-                        identity => identity?,
-                    };
-                }
-            }
-        }
-        // The longest of several files with the same events is the original.
-        files.sort_by_key(|(file, _)| std::cmp::Reverse(file.length()));
-        let own = |(_, identity): &(SurveyedFile, Identity)| Some(identity.continuation()?.0);
-        let (claimed, mut counted): (HashSet<Number>, _) =
-            (files.iter().filter_map(own).collect(), HashSet::new());
-        for (file, identity) in &files {
-            let (mut found, mut doubled) = (Comparison::default(), 0);
-            let mut own = None;
-            match *identity {
-                Identity::Known(number, compared) => {
-                    if !counted.insert(number) && file.length().bytes <= compared.end.cursor().bytes
-                    {
-                        report.copies += 1;
-                        continue;
-                    }
-                    (found, doubled) = (compared, self.doubled(number, file)?);
-                    let is_own = self.catalog.of_file(&file.snapshot.file) == Some(number);
-                    own = (is_own && !compared.is_shorter)
-                        .then_some(Identity::Own(number, compared.end));
-                }
-                // With changed lines, the comparison place by place says which they are.
-                Identity::New(Some((number, compared))) if !claimed.contains(&number) => {
-                    found = compared
-                }
-                _ => {}
-            }
-            // A walk would fetch each receipt again, and find the same changed lines.
-            if found.has_lines_changed_in_place() {
-                count_file(report, file, &found, 0, None);
-                continue;
-            }
-            let Decision { action, relation, .. } =
-                self.decide(file, own.as_ref().unwrap_or(identity), listing)?;
-            let mut first_missing = None;
-            if let Some(relation) = relation {
-                found = if matches!(identity, Identity::New(_)) {
-                    Comparison::default()
-                } else {
-                    found
-                };
-                first_missing = add_shared(&mut found, &relation.overlap, file.length().events);
-            }
-            let findings = report.findings.len();
-            count_file(report, file, &found, doubled.min(found.equal), first_missing);
-            if let Action::Hold(problem) = action {
-                report.unchecked_files += u64::from(report.findings.len() == findings);
-                report.findings.push(format!("{} {problem}", shown(&file.snapshot.file.path)));
-            }
-        }
-        Ok(())
+    let is_unsent = |snapshot: &&Snapshot| source.complete_position(&snapshot.file).is_none();
+    if let Some(age) = snapshots
+        .iter()
+        .filter(is_unsent)
+        .map(Snapshot::age)
+        .min()
+        .filter(|age| *age < FOLLOWER_LAG)
+    {
+        std::thread::sleep(FOLLOWER_LAG - age);
+        source.load()?;
     }
-
-    /// Lets each position follow its events to the file that rotation has made of them, as a run does before it identifies
-    /// the next file. Returns whether any position has moved.
-    fn note_rotations(&mut self, files: &[(SurveyedFile, Identity)]) -> bool {
-        let whole = files.iter().filter_map(|(file, identity)| match identity {
-            Identity::Known(number, found) if !found.is_shorter => {
-                Some((*number, &file.snapshot.file))
+    let mut unread = snapshots.iter().map(|snapshot| snapshot.file.stamp.size).sum();
+    source.status.counts().bytes_to_read = unread;
+    if source.has_keyless_rows() {
+        source.find_earlier_keys(&listing)?;
+    }
+    let (mut files, mut counted) = (Vec::new(), HashSet::new());
+    for snapshot in snapshots {
+        source.status.counts().unread_bytes = unread;
+        let listed = snapshot.file.clone();
+        unread -= listed.stamp.size;
+        let checked = source.survey(snapshot, Depth::Whole).and_then(|file| {
+            let identity = source.catalog.identify(&file, &listing)?;
+            if source.has_row_key() {
+                return check_rows(source, &file, &listing, &mut counted, &mut report);
             }
-            _ => None,
+            files.push((file, identity));
+            Ok(())
         });
-        let unmoved =
-            whole.clone().filter(|(number, file)| self.catalog.of_file(file) == Some(*number));
-        let mut noted: HashSet<Number> = unmoved.map(|(number, _)| number).collect();
-        let unmoved = noted.len();
-        for (number, file) in whole.filter(|(number, _)| noted.insert(*number)) {
-            let KnownPosition { index, position, .. } = self.catalog.get(number);
-            let (file, stamp) = (file.name().into_owned(), file.stamp);
-            let position = Position { file, stamp, state: State::Closed, ..position.clone() };
-            self.catalog.set(number, KnownPosition::new(*index, position));
+        match checked {
+            Ok(()) => {}
+            Err(Error::File(problem)) => report.add_unchecked(&listed.path, &problem),
+            Err(error) => return Err(error),
         }
-        noted.len() > unmoved
     }
+    check_events(source, files, &listing, &mut report)?;
+    report.keyless_rows = source.keys.keyless_rows;
+    report.gaps = recorded_gaps(source)?;
+    Ok(report)
+}
 
-    /// Counts the rows that no earlier file has. `counted` has a private hash for each row of those files.
-    fn check_rows(
-        &self,
-        file: &SurveyedFile,
-        listing: &FileListing,
-        counted: &mut HashSet<u64>,
-        report: &mut CheckReport,
-    ) -> Result<(), Error> {
-        let Decision { action, matches, .. } = self.decide(file, &Identity::New(None), listing)?;
-        if let Action::Hold(problem) = action {
-            return Err(Error::File(problem));
-        }
-        let name = shown(&file.snapshot.file.path);
-        let (mut missing, mut first_missing, mut equal_rows) = (0, None, HashMap::new());
-        let mut events = Events::open(&file.snapshot, self.format(), Progress::default())?;
-        while let Some(row) = events.read()?.filter(|row| !file.is_unfinished(row)) {
-            let ((fate, _), digest) = (matches.of(file, &row)?, digest_of(&row.bytes));
-            let number = *equal_rows.entry(digest).and_modify(|count| *count += 1).or_insert(1_u32);
-            if fate == Fate::Duplicate || !counted.insert(private_hash((digest, number, fate))) {
-                continue;
+/// Counts the events of all files of a source that has no row key.
+fn check_events(
+    source: &mut Source<'_>,
+    mut files: Vec<(SurveyedFile, Identity)>,
+    listing: &FileListing,
+    report: &mut CheckReport,
+) -> Result<(), Error> {
+    if note_rotations(&mut source.catalog, &files) {
+        for (file, identity) in &mut files {
+            if !matches!(identity, Identity::Known(_, found) if !found.is_shorter) {
+                // The events of a file that cannot be identified count as missing.
+                *identity = match source.catalog.identify(file, listing) {
+                    Err(Error::File(_)) => Identity::New(None),
+                    identity => identity?,
+                };
             }
-            report.events += 1;
-            *match fate {
-                Fate::Stored | Fate::Duplicate => &mut report.once,
-                Fate::Erased => &mut report.erased,
-                Fate::Skipped => &mut report.skipped,
-                Fate::New => &mut missing,
-            } += 1;
-            first_missing =
-                first_missing.or((fate == Fate::New).then_some(row.after.cursor().events));
         }
-        report.files += 1;
-        report.missing += missing;
-        report.unfinished_lines +=
-            u64::from(file.whole.as_ref().is_some_and(|it| it.has_unfinished_line));
-        report.findings.extend(first_missing.map(|row| {
-            format!(
-                "{name}: the ledger is missing {}, the first in row {row}",
-                count_of(missing, "row")
-            )
-        }));
-        Ok(())
     }
-
-    /// How many events of a file an earlier position has, too, from before its lines were changed.
-    fn doubled(&self, number: Number, file: &SurveyedFile) -> Result<u64, Error> {
-        let earlier = self
-            .catalog
-            .get(number)
-            .position
-            .repeats
-            .filter(|earlier| (1..number).contains(earlier));
-        earlier.map_or(Ok(0), |earlier| Ok(self.walker().overlap(earlier, file, true)?.equal))
-    }
-
-    fn recorded_gaps(&self) -> Result<Vec<Gap>, Error> {
-        let key = self.header().gaps_key();
-        // Each gap is followed by a position.
-        let end = self.catalog.newest_index().map_or(0, |index| index + 1);
-        let mut history = History::new(self.ledger, &key, 0..end, Order::OldestFirst);
-        let mut gaps = Vec::new();
-        while let Some(version) = history.read()? {
-            gaps.push(self.header().decode(&key, version.value.as_deref())?);
+    // The longest of several files with the same events is the original.
+    files.sort_by_key(|(file, _)| std::cmp::Reverse(file.length()));
+    let own = |(_, identity): &(SurveyedFile, Identity)| Some(identity.continuation()?.0);
+    let (claimed, mut counted): (HashSet<Number>, _) =
+        (files.iter().filter_map(own).collect(), HashSet::new());
+    for (file, identity) in &files {
+        let (mut found, mut doubled) = (Comparison::default(), 0);
+        let mut own = None;
+        match *identity {
+            Identity::Known(number, compared) => {
+                if !counted.insert(number) && file.length().bytes <= compared.end.cursor().bytes {
+                    report.copies += 1;
+                    continue;
+                }
+                (found, doubled) = (compared, count_doubled(&source.catalog, number, file)?);
+                let is_own = source.catalog.of_file(&file.snapshot.file) == Some(number);
+                own =
+                    (is_own && !compared.is_shorter).then_some(Identity::Own(number, compared.end));
+            }
+            // With changed lines, the comparison place by place says which they are.
+            Identity::New(Some((number, compared))) if !claimed.contains(&number) => {
+                found = compared
+            }
+            _ => {}
         }
-        Ok(gaps)
+        // A walk would fetch each receipt again, and find the same changed lines.
+        if found.has_lines_changed_in_place() {
+            count_file(report, file, &found, 0, None);
+            continue;
+        }
+        let Decision { action, relation, .. } =
+            decide(source, file, own.as_ref().unwrap_or(identity), listing)?;
+        let mut first_missing = None;
+        if let Some(relation) = relation {
+            found =
+                if matches!(identity, Identity::New(_)) { Comparison::default() } else { found };
+            first_missing = add_shared(&mut found, &relation.overlap, file.length().events);
+        }
+        let findings = report.findings.len();
+        count_file(report, file, &found, doubled.min(found.equal), first_missing);
+        if let Action::Hold(problem) = action {
+            report.unchecked_files += u64::from(report.findings.len() == findings);
+            report.findings.push(format!("{} {problem}", shown(&file.snapshot.file.path)));
+        }
     }
+    Ok(())
+}
+
+/// Lets each position follow its events to the file that rotation has made of them, as a run does before it identifies
+/// the next file. Returns whether any position has moved.
+fn note_rotations(catalog: &mut Catalog<'_>, files: &[(SurveyedFile, Identity)]) -> bool {
+    let whole = files.iter().filter_map(|(file, identity)| match identity {
+        Identity::Known(number, found) if !found.is_shorter => Some((*number, &file.snapshot.file)),
+        _ => None,
+    });
+    let unmoved = whole.clone().filter(|(number, file)| catalog.of_file(file) == Some(*number));
+    let mut noted: HashSet<Number> = unmoved.map(|(number, _)| number).collect();
+    let unmoved = noted.len();
+    for (number, file) in whole.filter(|(number, _)| noted.insert(*number)) {
+        let KnownPosition { index, position, .. } = catalog.get(number);
+        let (file, stamp) = (file.name().into_owned(), file.stamp);
+        let position = Position { file, stamp, state: State::Closed, ..position.clone() };
+        catalog.set(number, KnownPosition::new(*index, position));
+    }
+    noted.len() > unmoved
+}
+
+/// Counts the rows that no earlier file has. `counted` has a private hash for each row of those files.
+fn check_rows(
+    source: &Source<'_>,
+    file: &SurveyedFile,
+    listing: &FileListing,
+    counted: &mut HashSet<u64>,
+    report: &mut CheckReport,
+) -> Result<(), Error> {
+    let Decision { action, matches, .. } = decide(source, file, &Identity::New(None), listing)?;
+    if let Action::Hold(problem) = action {
+        return Err(Error::File(problem));
+    }
+    let name = shown(&file.snapshot.file.path);
+    let (mut missing, mut first_missing, mut equal_rows) = (0, None, HashMap::new());
+    let mut events = file.events(source.format())?;
+    while let Some(row) = events.read()?.filter(|row| !file.is_unfinished(row)) {
+        let ((fate, _), digest) = (matches.of(file, &row)?, digest_of(&row.bytes));
+        let number = *equal_rows.entry(digest).and_modify(|count| *count += 1).or_insert(1_u32);
+        if fate == Fate::Duplicate || !counted.insert(private_hash((digest, number, fate))) {
+            continue;
+        }
+        report.events += 1;
+        *match fate {
+            Fate::Stored | Fate::Duplicate => &mut report.once,
+            Fate::Erased => &mut report.erased,
+            Fate::Skipped => &mut report.skipped,
+            Fate::New => &mut missing,
+        } += 1;
+        first_missing = first_missing.or((fate == Fate::New).then_some(row.after.cursor().events));
+    }
+    report.files += 1;
+    report.missing += missing;
+    report.unfinished_lines +=
+        u64::from(file.whole.as_ref().is_some_and(|it| it.has_unfinished_line));
+    report.findings.extend(first_missing.map(|row| {
+        format!(
+            "{name}: the ledger is missing {}, the first in row {row}",
+            count_of(missing, "row")
+        )
+    }));
+    Ok(())
+}
+
+/// How many events of a file an earlier position has, too, from before its lines were changed.
+fn count_doubled(catalog: &Catalog<'_>, number: Number, file: &SurveyedFile) -> Result<u64, Error> {
+    let earlier =
+        catalog.get(number).position.repeats.filter(|earlier| (1..number).contains(earlier));
+    earlier.map_or(Ok(0), |earlier| Ok(catalog.overlap(earlier, file, true)?.equal))
+}
+
+fn recorded_gaps(source: &Source<'_>) -> Result<Vec<Gap>, Error> {
+    let key = source.header().gaps_key();
+    // Each gap is followed by a position.
+    let end = source.catalog.newest_index().map_or(0, |index| index + 1);
+    let mut history = History::new(source.ledger, &key, 0..end, Order::OldestFirst);
+    let mut gaps = Vec::new();
+    while let Some(version) = history.read()? {
+        gaps.push(source.header().decode(&key, version.value.as_deref())?);
+    }
+    Ok(gaps)
 }
 
 /// Adds the events after `found` that were sent from other files. Returns the number of the first that was not.

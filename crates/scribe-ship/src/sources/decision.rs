@@ -1,11 +1,12 @@
-//! What is done with one file. The run, `--dry-run` and `--check` all ask [`Source::decide`], which writes nothing.
+//! What is done with one file. The run, `--dry-run` and `--check` all ask [`decide`], which writes nothing.
 
 use scribe_events::input::InputFormat;
 
 use super::error::{Error, FileProblem, ProblemKind};
 use super::files::listing::FileListing;
-use super::files::reading::{Events, Progress};
+use super::files::reading::Progress;
 use super::files::survey::SurveyedFile;
+use super::logs::catalog::Catalog;
 use super::logs::edits::Relation;
 use super::logs::identity::Identity;
 use super::matching::RowMatches;
@@ -44,111 +45,102 @@ fn or_hold<T: From<Action>>(chosen: Result<T, Error>) -> Result<T, Error> {
     }
 }
 
-impl Source<'_> {
-    pub(super) fn decide(
-        &self,
-        file: &SurveyedFile,
-        identity: &Identity,
-        listing: &FileListing,
-    ) -> Result<Decision, Error> {
-        let is_new = matches!(identity, Identity::New(_));
-        if let Some(objection) = file.objection().filter(|_| is_new || self.has_row_key()) {
-            return Ok(Action::Hold(objection.clone()).into());
+pub(super) fn decide(
+    source: &Source<'_>,
+    file: &SurveyedFile,
+    identity: &Identity,
+    listing: &FileListing,
+) -> Result<Decision, Error> {
+    let is_new = matches!(identity, Identity::New(_));
+    if let Some(objection) = file.objection().filter(|_| is_new || source.has_row_key()) {
+        return Ok(Action::Hold(objection.clone()).into());
+    }
+    if is_new && file.length().events == 0 {
+        return Ok(Action::Wait.into());
+    }
+    if is_new && listing.files.len() > 1 && reads_otherwise_as_utf8(source.format(), file) {
+        let rule = "it is valid UTF-8, and --encoding would give it other letters";
+        let hint = "name only the files that have that encoding; to insist on it for this file, name it alone";
+        return Ok(Action::Hold(FileProblem::new(ProblemKind::Unfit, rule, hint)).into());
+    }
+    or_hold(match source.has_row_key() {
+        true => decide_by_keys(source, file, identity),
+        false => decide_by_events(source, file, identity, listing),
+    })
+}
+
+/// One table from Windows makes its user add `--encoding`, which then applies to all the others of that directory.
+fn reads_otherwise_as_utf8(format: &InputFormat, file: &SurveyedFile) -> bool {
+    let compare = || {
+        let as_utf8 = InputFormat { encoding: None, ..format.clone() };
+        let mut named = file.events(format)?;
+        let mut plain = file.events(&as_utf8)?;
+        let mut differs = false;
+        while let Some(event) = plain.read()? {
+            differs |= named.read()?.is_none_or(|other| other.bytes != event.bytes);
         }
-        if is_new && file.length().events == 0 {
-            return Ok(Action::Wait.into());
-        }
-        if is_new && listing.files.len() > 1 && self.reads_otherwise_as_utf8(file) {
-            let rule = "it is valid UTF-8, and --encoding would give it other letters";
-            let hint = "name only the files that have that encoding; to insist on it for this file, name it alone";
-            return Ok(Action::Hold(FileProblem::new(ProblemKind::Unfit, rule, hint)).into());
-        }
-        or_hold(match self.has_row_key() {
-            true => self.decide_by_keys(file, identity),
-            false => self.decide_by_events(file, identity, listing),
-        })
-    }
+        Ok::<_, Error>(differs)
+    };
+    format.csv.is_some() && format.encoding.is_some() && compare().unwrap_or(false)
+}
 
-    /// One table from Windows makes its user add `--encoding`, which then applies to all the others of that directory.
-    fn reads_otherwise_as_utf8(&self, file: &SurveyedFile) -> bool {
-        let compare = || {
-            let as_utf8 = InputFormat { encoding: None, ..self.format().clone() };
-            let mut named = Events::open(&file.snapshot, self.format(), Progress::default())?;
-            let mut plain = Events::open(&file.snapshot, &as_utf8, Progress::default())?;
-            let mut differs = false;
-            while let Some(event) = plain.read()? {
-                differs |= named.read()?.is_none_or(|other| other.bytes != event.bytes);
-            }
-            Ok::<_, Error>(differs)
-        };
-        self.format().csv.is_some()
-            && self.format().encoding.is_some()
-            && compare().unwrap_or(false)
-    }
+fn decide_by_keys(
+    source: &Source<'_>,
+    file: &SurveyedFile,
+    identity: &Identity,
+) -> Result<Decision, Error> {
+    let whole = file.whole.as_ref().ok_or(Error::FileChanged)?;
+    // Otherwise a follower would fetch the receipts of all rows whenever a file grows.
+    let read = identity.continuation().and_then(|(own, _)| source.catalog.get(own).progress);
+    let read_again = |read| source.catalog.read_again(file, Progress::default(), read);
+    let settled = read.map_or(Ok(None), read_again)?;
+    let settled = settled.map_or(0, |settled| settled.cursor().events as usize);
+    let matches = source.match_rows(file, whole, settled)?;
+    source.expect_original_keys(&whole.keys, &matches)?;
+    Ok(Decision { matches, ..Action::Send.into() })
+}
 
-    fn decide_by_keys(&self, file: &SurveyedFile, identity: &Identity) -> Result<Decision, Error> {
-        let whole = file.whole.as_ref().ok_or(Error::FileChanged)?;
-        // Otherwise a follower would fetch the receipts of all rows whenever a file grows.
-        let read = identity.continuation().and_then(|(own, _)| self.catalog.get(own).progress);
-        let settled = match read {
-            Some(read) => self.read_again(file, Progress::default(), read)?,
-            None => None,
-        };
-        let settled = settled.map_or(0, |settled| settled.cursor().events as usize);
-        let matches = self.match_rows(file, whole, settled)?;
-        self.expect_original_keys(&whole.keys, &matches)?;
-        Ok(Decision { matches, ..Action::Send.into() })
-    }
-
-    fn decide_by_events(
-        &self,
-        file: &SurveyedFile,
-        identity: &Identity,
-        listing: &FileListing,
-    ) -> Result<Decision, Error> {
-        let continued = identity.continuation();
-        // A known log is not read before it is sent, so its length is unknown.
-        let has_more = file.whole.is_none()
-            || continued.is_none_or(|(_, sent)| file.length().bytes > sent.cursor().bytes);
-        let relation = match *identity {
-            Identity::Known(number, compared)
-                if compared.is_shorter
-                    || !has_more && self.catalog.has_its_file(number, listing) =>
-            {
-                return Ok(Action::Copy(number).into());
-            }
-            _ if !has_more || self.is_from_end => return Ok(Action::Send.into()),
-            Identity::New(similar) => {
-                self.walker().relation(file, similar.map(|it| it.0), listing)?
-            }
-            Identity::Own(own, _) | Identity::Known(own, _) => {
-                self.walker().relation_of_growth(file, own)?
-            }
-        };
-        let action = or_hold(self.action_for(file, identity, relation.as_ref(), listing))?;
-        Ok(Decision { relation, ..action.into() })
-    }
-
-    fn action_for(
-        &self,
-        file: &SurveyedFile,
-        identity: &Identity,
-        relation: Option<&Relation>,
-        listing: &FileListing,
-    ) -> Result<Action, Error> {
-        let is_continued = identity.continuation().is_some();
-        if !matches!(identity, Identity::Own(..))
-            && relation.is_none_or(|relation| !relation.covers(file))
-            && let Some(log) = self.log_of_handmade(file, is_continued, listing)?
+fn decide_by_events(
+    source: &Source<'_>,
+    file: &SurveyedFile,
+    identity: &Identity,
+    listing: &FileListing,
+) -> Result<Decision, Error> {
+    let continued = identity.continuation();
+    // A known log is not read before it is sent, so its length is unknown.
+    let has_more = file.whole.is_none()
+        || continued.is_none_or(|(_, sent)| file.length().bytes > sent.cursor().bytes);
+    let relation = match *identity {
+        Identity::Known(number, compared)
+            if compared.is_shorter || !has_more && source.catalog.has_its_file(number, listing) =>
         {
-            return Err(self.handmade_from(log));
+            return Ok(Action::Copy(number).into());
         }
-        let Some(relation) = relation else { return Ok(Action::Send) };
-        let earlier = relation.earlier[0];
-        relation.expect_sendable(&self.name_of(earlier))?;
-        // A cleaned log may still be being written. With a position, its next lines would count as new.
-        let is_copy = relation.is_only_cleaned()
-            && (self.catalog.has_its_file(earlier, listing) || relation.overlap.removed_after > 0);
-        Ok(if is_copy { Action::Copy(earlier) } else { Action::Send })
+        _ if !has_more || source.is_from_end => return Ok(Action::Send.into()),
+        Identity::New(similar) => source.catalog.relation(file, similar.map(|it| it.0), listing)?,
+        Identity::Own(own, _) | Identity::Known(own, _) => {
+            source.catalog.relation_of_growth(file, own)?
+        }
+    };
+    let action = or_hold(action_for(&source.catalog, file, identity, relation.as_ref(), listing))?;
+    Ok(Decision { relation, ..action.into() })
+}
+
+fn action_for(
+    catalog: &Catalog<'_>,
+    file: &SurveyedFile,
+    identity: &Identity,
+    relation: Option<&Relation>,
+    listing: &FileListing,
+) -> Result<Action, Error> {
+    if !matches!(identity, Identity::Own(..)) && relation.is_none_or(|it| !it.covers(file)) {
+        catalog.expect_not_handmade(file, identity.continuation().is_some(), listing)?;
     }
+    let Some(relation) = relation else { return Ok(Action::Send) };
+    let earlier = relation.earlier[0];
+    relation.expect_sendable(&catalog.name_of(earlier))?;
+    // A cleaned log may still be being written. With a position, its next lines would count as new.
+    let is_copy = relation.is_only_cleaned()
+        && (catalog.has_its_file(earlier, listing) || relation.overlap.removed_after > 0);
+    Ok(if is_copy { Action::Copy(earlier) } else { Action::Send })
 }

@@ -20,7 +20,8 @@
 //! other_sources.rs       whether another source has sent these files
 //! commit/                sends the new events of one file, in transactions with its position
 //! matching.rs            which rows of a file are stored; spellings.rs finds rewritten keys
-//! source.rs, logs/       which position a file belongs to, and which events it shares with earlier files
+//! source.rs              the files, positions and row keys of one source
+//! logs/                  which position a file belongs to, and which events it shares with earlier files
 //! files/, file_keys.rs   which files there are, and their events, faults and row keys
 //! settings/              how the files are split, and whether they need a row key
 //! row_keys.rs            --row-key; key_map.rs holds the keys in memory

@@ -9,14 +9,14 @@ use super::logs::catalog::Catalog;
 use super::logs::compare::{Comparer, SHARED_EVENTS_MAX};
 use super::position::Header;
 use super::row_keys::{KnownKeys, key_of};
-use super::settings::Depth;
+use super::settings::{Depth, Settings};
 use super::source::Source;
 
 impl Source<'_> {
     /// # Errors
     /// This source is new, and another one has sent one of its files to the same stream.
     pub(super) fn expect_no_other_sender(&mut self) -> Result<(), Error> {
-        if !self.is_new() {
+        if !self.catalog.is_new() {
             return Ok(());
         }
         let listing = self.list();
@@ -115,8 +115,10 @@ impl Source<'_> {
         header: &Header,
         listing: &FileListing,
     ) -> Result<Option<String>, Error> {
-        let mut catalog = Catalog::default();
-        catalog.load(self.ledger, header)?;
+        let settings =
+            Settings::new(header.clone(), self.format().clone(), self.catalog.settings().kind());
+        let mut catalog = Catalog::new(self.ledger, settings);
+        catalog.load()?;
         for listed in &listing.files {
             // Machines that are made from one image have the same inodes, and all have the same names.
             let own = catalog.of_file(listed).map(|number| (number, 0));
@@ -128,9 +130,7 @@ impl Source<'_> {
             }
             let compare = || {
                 let file = &self.survey(Snapshot::take(listed)?, Depth::Known)?;
-                let (ledger, format, known) = (self.ledger, self.format(), catalog.get(number));
-                Comparer { ledger, header, format, key: header.position_key(number), known, file }
-                    .last_events()
+                Comparer::new(&catalog, number, file).last_events()
             };
             let found = match compare() {
                 // The other files may still tell. The first pass reports this one.

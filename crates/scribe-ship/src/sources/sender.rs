@@ -15,7 +15,7 @@ use scribe_events::review::ContentCounts;
 use super::commit::ahead::FileEnd;
 use super::commit::batches::{Committer, Update};
 use super::commit::transfer::{NewEvents, Transfer};
-use super::decision::{Action, Decision};
+use super::decision::{Action, Decision, decide};
 use super::error::{Error, FileProblem, ProblemKind};
 use super::files::listing::{FileId, FileListing, ListedFile, shown};
 use super::files::reading::Progress;
@@ -103,13 +103,13 @@ impl<'a> Sender<'a> {
         daily_limit: Option<u64>,
     ) -> Result<Sender<'a>, Error> {
         source.load()?;
-        source.is_from_end = from_end && source.begins_at_end();
+        source.is_from_end = from_end && source.catalog.begins_at_end();
         if !from_end {
             source.expect_no_other_sender()?;
         }
         Ok(Sender {
             committer: Committer::new(&source.header().stream, daily_limit),
-            has_unrecorded_kind: source.settings.has_unrecorded_kind(),
+            has_unrecorded_kind: source.catalog.settings().has_unrecorded_kind(),
             source,
             skipped_files: SkippedFiles::default(),
             restarts: HashMap::new(),
@@ -224,7 +224,7 @@ impl<'a> Sender<'a> {
     pub(super) fn reload(&mut self) -> Result<(), Error> {
         self.skipped_files = SkippedFiles::default();
         self.committer.reload(&mut self.source)?;
-        self.source.is_from_end &= self.source.begins_at_end();
+        self.source.is_from_end &= self.source.catalog.begins_at_end();
         Ok(())
     }
 
@@ -234,7 +234,7 @@ impl<'a> Sender<'a> {
             return Err(Error::Outdated);
         }
         let mut listing = self.source.list();
-        self.source.catalog.listed_after = self.newest_index();
+        self.source.catalog.note_listing();
         if self.source.is_from_end {
             Source::expect_old_files(&listing)?;
         }
@@ -243,7 +243,8 @@ impl<'a> Sender<'a> {
         let listing = &listing;
         // A follower can be new for a long time, and its files are read through for this comparison.
         let stamps = listing.files.iter().map(|file| (file.id(), file.stamp));
-        if self.source.is_new() && !stamps.clone().eq(self.compared_with_others.iter().copied()) {
+        let is_new = self.source.catalog.is_new();
+        if is_new && !stamps.clone().eq(self.compared_with_others.iter().copied()) {
             self.source.expect_no_keys_of_others(listing)?;
             self.compared_with_others = stamps.collect();
         }
@@ -254,7 +255,7 @@ impl<'a> Sender<'a> {
             self.repeat_newest_position()?;
             self.source.record_keys(&rows)?;
         }
-        self.skipped_files.refresh(&self.source, listing);
+        self.skipped_files.refresh(&self.source.catalog, listing);
         let files = self.source.sort(listing);
         // Newest first, and before the known files: then an older file has all that was written before a newer one began.
         let mut others = Vec::new();
@@ -329,12 +330,12 @@ impl<'a> Sender<'a> {
             Committer::commit_start(&mut self.source)?;
             self.source.is_from_end = false;
         }
-        for number in self.source.lost(listing, &problems) {
+        for number in self.source.catalog.lost(listing, &problems) {
             if self.source.has_waiting_row(number) {
                 self.set_state(number, State::Closed, None)?;
                 continue;
             }
-            let gap = self.source.gap(GapKind::Missing, number);
+            let gap = self.source.catalog.gap(GapKind::Missing, number);
             let was_idle = self.source.is_following && self.source.catalog.get(number).is_idle;
             self.set_state(number, State::Missing, Some(gap))?;
             self.source.status.counts().idle_gaps += u64::from(was_idle);
@@ -370,7 +371,7 @@ impl<'a> Sender<'a> {
             matches!(
                 self.skipped_files.get(file),
                 Some(Reason::NothingNew { has_unfinished_line: false })
-            ) && self.source.settings.kind().is_some()
+            ) && self.source.catalog.settings().kind().is_some()
                 && self.source.catalog.of_file(file).is_none()
         };
         counts.eventless_files = listing.files.iter().filter(is_eventless).count() as u64;
@@ -450,7 +451,8 @@ impl<'a> Sender<'a> {
         }
         for snapshot in files {
             self.source.status.counts().surveyed_bytes += snapshot.file.stamp.size;
-            let file = self.source.survey(snapshot.clone(), self.source.settings.first_depth());
+            let file =
+                self.source.survey(snapshot.clone(), self.source.catalog.settings().first_depth());
             let problem = match &file {
                 Ok(file) => file.objection(),
                 Err(Error::File(problem)) => Some(problem),
@@ -479,9 +481,9 @@ impl<'a> Sender<'a> {
         if self.skipped_files.get(file).is_some() {
             return Ok(None);
         }
-        let events = self.committer.taken_events;
+        let events = self.committer.taken_events();
         let outcome = work(self);
-        if self.committer.taken_events > events {
+        if self.committer.taken_events() > events {
             self.sent.insert(file.id());
             self.restarts.remove(&file.path);
         }
@@ -525,15 +527,19 @@ impl<'a> Sender<'a> {
             return Ok(());
         }
         let file = self.source.survey(Snapshot::take(listed)?, Depth::Known)?;
-        let Some(sent) = self.source.resume(number, &file)? else {
+        let resumed = match self.source.has_row_key() {
+            true => (!self.source.has_lost_unsent_rows(number, &file)?).then(Progress::default),
+            false => self.source.catalog.resume(number, &file, &self.source.status)?,
+        };
+        let Some(sent) = resumed else {
             let is_open = self.source.catalog.get(number).position.state == State::Open;
-            let gap = is_open.then(|| self.source.gap(GapKind::Cut, number));
+            let gap = is_open.then(|| self.source.catalog.gap(GapKind::Cut, number));
             self.set_state(number, State::Replaced, gap)?;
             // A copy of the old content may have appeared since the listing.
             return Err(Error::FileChanged);
         };
         let identity = Identity::Own(number, sent);
-        let decision = self.source.decide(&file, &identity, listing)?;
+        let decision = decide(&self.source, &file, &identity, listing)?;
         self.carry_out(&file, &identity, decision, listing)
     }
 
@@ -542,8 +548,11 @@ impl<'a> Sender<'a> {
         let (path, events) = (file.snapshot.file.path.clone(), file.length().events);
         self.source.status.report(Notice::Examined { file: path, events });
         let examine = |source: &mut Source<'_>| {
-            let identity = source.identify(file, listing)?;
-            source.decide(file, &identity, listing).map(|decision| (identity, decision))
+            let identity = match source.is_from_end {
+                true => Identity::New(None),
+                false => source.catalog.identify(file, listing)?,
+            };
+            decide(source, file, &identity, listing).map(|decision| (identity, decision))
         };
         let (identity, decision) = match examine(&mut self.source) {
             // The file must be compared with the entries of a deferred one.
@@ -560,7 +569,7 @@ impl<'a> Sender<'a> {
         self.carry_out(file, &identity, decision, listing)
     }
 
-    /// Does what [`Source::decide`] says, and reports it.
+    /// Does what [`decide`] says, and reports it.
     fn carry_out(
         &mut self,
         file: &SurveyedFile,
@@ -568,10 +577,10 @@ impl<'a> Sender<'a> {
         Decision { action, relation, matches }: Decision,
         listing: &FileListing,
     ) -> Result<(), Error> {
-        let listed = &file.snapshot.file;
+        let (listed, Source { catalog, status, .. }) = (&file.snapshot.file, &self.source);
         let related = relation.as_ref().map(|it| Notice::Related {
             file: listed.path.clone(),
-            resemblance: it.summary(&self.source.name_of(it.earlier[0])),
+            resemblance: it.summary(&catalog.name_of(it.earlier[0])),
         });
         let has_unfinished_line = file.whole.as_ref().is_some_and(|it| it.has_unfinished_line);
         match action {
@@ -586,27 +595,27 @@ impl<'a> Sender<'a> {
             }
             Action::Copy(of) => {
                 let copy =
-                    || Notice::Copy { file: listed.path.clone(), earlier: self.source.name_of(of) };
-                self.source.status.report(related.unwrap_or_else(copy));
+                    || Notice::Copy { file: listed.path.clone(), earlier: catalog.name_of(of) };
+                status.report(related.unwrap_or_else(copy));
                 // Its unfinished line may turn out to be new.
                 let wait = has_unfinished_line.then(|| file.snapshot.time_until_quiet());
-                let is_beside_original = self.source.catalog.has_its_file(of, listing);
+                let is_beside_original = catalog.has_its_file(of, listing);
                 self.skipped_files.set(listed, Reason::Copy { of, is_beside_original }, wait);
                 return Ok(());
             }
         }
         match (related, identity) {
-            (Some(related), _) => self.source.status.report(related),
+            (Some(related), _) => status.report(related),
             (None, Identity::New(Some((earlier, found)))) if found.equal > SHARED_EVENTS_MAX => {
                 let difference =
-                    Difference { earlier: self.source.name_of(*earlier), common: found.equal };
+                    Difference { earlier: catalog.name_of(*earlier), common: found.equal };
                 let (file, file_id) = (listed.path.clone(), private_hash(listed.id()));
-                self.source.status.report(Notice::Differs { file, file_id, difference });
+                status.report(Notice::Differs { file, file_id, difference });
             }
             (None, _) => {}
         }
         if let Identity::Known(number, found) = identity {
-            self.source.report_if_uncompared(*number, listed, found);
+            catalog.report_if_uncompared(*number, listed, found, status);
         }
         // A kind is permanent, so a source that began without one records it only once a file has fitted it.
         let fits_kind = file.length().events > 0 && file.objection().is_none();

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use super::error::FileProblem;
 use super::files::listing::{FileListing, ListedFile};
+use super::logs::catalog::Catalog;
 use super::position::{Number, Stamp};
-use super::source::Source;
 
 pub(super) enum Reason {
     /// It has only events of this position. If the position's own file goes, the copy may take its place.
@@ -48,13 +48,13 @@ impl SkippedFiles {
     }
 
     /// Forgets those that no longer apply.
-    pub(super) fn refresh(&mut self, source: &Source<'_>, listing: &FileListing) {
+    pub(super) fn refresh(&mut self, catalog: &Catalog<'_>, listing: &FileListing) {
         let mut earlier = std::mem::take(&mut self.0);
         for file in &listing.files {
             let applies = |(_, skipped): &(PathBuf, SkippedFile)| {
                 let has_same_original = match skipped.reason {
                     Reason::Copy { of, is_beside_original } => {
-                        source.catalog.has_its_file(of, listing) == is_beside_original
+                        catalog.has_its_file(of, listing) == is_beside_original
                     }
                     _ => true,
                 };

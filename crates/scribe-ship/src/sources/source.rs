@@ -2,22 +2,19 @@
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
 
 use scribe_events::input::InputFormat;
 
-use super::error::{Error, FileProblem, ProblemKind};
+use super::error::Error;
 use super::files::facts::facts_of;
-use super::files::listing::{FileId, FileListing, ListedFile, Lister, is_in_place, shown};
+use super::files::listing::{FileId, FileListing, ListedFile, Lister, is_in_place};
 use super::files::objections::objection_of_kind;
-use super::files::reading::{Events, Progress};
 use super::files::snapshot::Snapshot;
 use super::files::survey::SurveyedFile;
 use super::ledger::Ledger;
 use super::logs::catalog::{Catalog, KnownPosition};
-use super::logs::samples::{SampleCache, Walker};
 use super::notice::Notice;
-use super::position::{Batch, Gap, GapKind, Header, Number, Position};
+use super::position::{Batch, Header, Number, Position};
 use super::row_keys::{KnownKeys, key_of, numbered};
 use super::settings::recorded::SourceRecords;
 use super::settings::resolve::{Flags, resolve};
@@ -27,15 +24,13 @@ use crate::kinds::Kind;
 
 pub struct Source<'a> {
     pub(super) ledger: &'a dyn Ledger,
-    pub(super) settings: Rc<Settings>,
-    pub(super) catalog: Catalog,
+    pub(super) catalog: Catalog<'a>,
     pub(super) keys: KnownKeys,
     pub(super) status: Status,
     pub(super) is_following: bool,
     /// Whether `--from-end` still has to give the old files their positions.
     pub(super) is_from_end: bool,
-    samples: SampleCache,
-    pub(super) lister: Lister,
+    lister: Lister,
 }
 
 /// The files of a listing that have content, or had it.
@@ -72,64 +67,44 @@ impl<'a> Source<'a> {
     ) -> Source<'a> {
         Source {
             ledger,
-            settings: Rc::new(settings),
-            catalog: Catalog::default(),
+            catalog: Catalog::new(ledger, settings),
             keys: KnownKeys::default(),
             status,
             is_following: false,
             is_from_end: false,
-            samples: SampleCache::default(),
             lister,
         }
     }
 
     pub(super) fn header(&self) -> &Header {
-        self.settings.header()
+        self.catalog.settings().header()
     }
 
     pub(super) fn format(&self) -> &InputFormat {
-        self.settings.format()
+        self.catalog.settings().format()
     }
 
     /// The same source on another ledger, before it is loaded.
     pub(super) fn redirected(self, ledger: &'a dyn Ledger, status: Status) -> Source<'a> {
-        Source { ledger, status, ..self }
+        let catalog = Catalog::new(ledger, self.catalog.settings().clone());
+        Source { ledger, catalog, status, ..self }
     }
 
     pub(super) fn load(&mut self) -> Result<(), Error> {
-        // After a restore, an index may be that of another position.
-        self.samples = SampleCache::default();
-        self.catalog.load(self.ledger, self.settings.header())?;
+        self.catalog.load()?;
         if self.has_row_key() {
-            self.keys.load(self.ledger, self.settings.header())
-        } else {
-            Ok(())
+            self.keys.load(self.ledger, self.catalog.settings().header())?;
         }
+        Ok(())
     }
 
     pub(super) fn has_row_key(&self) -> bool {
-        self.settings.has_row_key()
+        self.catalog.settings().has_row_key()
     }
 
     /// Whether a last line without a line end is left to the next run. A follower comes back to it by itself.
     pub(super) fn leaves_pending_lines(&self) -> bool {
         !self.is_following && !self.is_from_end
-    }
-
-    /// Whether the source has recorded nothing yet.
-    pub(super) fn is_new(&self) -> bool {
-        self.catalog.len() == 0 && !self.catalog.has_start
-    }
-
-    /// The name of a position's file, for a message.
-    pub(super) fn name_of(&self, number: Number) -> String {
-        shown(self.catalog.get(number).position.file.as_ref())
-    }
-
-    /// Whether `--from-end` applies: the source has sent nothing yet. A service repeats the flag at each start.
-    pub(super) fn begins_at_end(&self) -> bool {
-        !self.catalog.has_start
-            && self.catalog.all().all(|(_, known)| known.position.last_index.is_none())
     }
 
     pub(super) fn list(&mut self) -> FileListing {
@@ -237,59 +212,13 @@ impl<'a> Source<'a> {
 
     pub(super) fn survey(&self, snapshot: Snapshot, depth: Depth) -> Result<SurveyedFile, Error> {
         let mut file = SurveyedFile::new(snapshot, self.format(), depth, !self.is_following)?;
-        if let Some(kind) = self.settings.kind().filter(|_| file.whole.is_some())
-            && let Some(objection) = objection_of_kind(&self.settings, kind, &file)?
+        if let Some(kind) = self.catalog.settings().kind().filter(|_| file.whole.is_some())
+            && let Some(objection) = objection_of_kind(self.catalog.settings(), kind, &file)?
             && let Some(whole) = &mut file.whole
         {
             whole.objection = Some(objection);
         }
         Ok(file)
-    }
-
-    pub(super) fn walker(&self) -> Walker<'_> {
-        Walker {
-            ledger: self.ledger,
-            header: self.header(),
-            format: self.format(),
-            catalog: &self.catalog,
-            cache: &self.samples,
-        }
-    }
-
-    /// The open positions whose files cannot be found. A file that cannot be read yet may be one of them.
-    pub(super) fn lost(
-        &self,
-        listing: &FileListing,
-        problems: &[(PathBuf, FileProblem)],
-    ) -> Vec<Number> {
-        let may_hide = |(path, problem): &(PathBuf, FileProblem), old: &Path| match problem.kind {
-            ProblemKind::Incomplete => path.parent() == old.parent(),
-            ProblemKind::Unreadable => {
-                old.starts_with(path) || path.to_string_lossy().starts_with(&*old.to_string_lossy())
-            }
-            ProblemKind::Unfit | ProblemKind::OtherSplitting | ProblemKind::Derived => false,
-        };
-        let lost = self.catalog.open().filter(|(_, position)| {
-            !listing.has(FileId::of(position))
-                && !is_in_place(position)
-                && !problems.iter().any(|problem| may_hide(problem, position.file.as_ref()))
-        });
-        lost.map(|(number, _)| number).collect()
-    }
-
-    /// The gap after a position.
-    pub(super) fn gap(&self, kind: GapKind, number: Number) -> Gap {
-        let known = self.catalog.get(number);
-        let position = &known.position;
-        // An offset counts the bytes of decompressed text, so the two compare only for a plain log.
-        let read = if position.at_end { position.stamp.size } else { position.cursor.offset };
-        let unread_bytes = known
-            .size_seen
-            .checked_sub(read)
-            .filter(|unread| *unread > 0 && read > 0 && kind != GapKind::SplitLine);
-        let (events, offset) = (position.cursor.events, position.cursor.offset);
-        let file = position.file.clone();
-        Gap { kind, position: number, file, events, offset, unread_bytes, shorter_index: None }
     }
 
     /// Whether the only row that this position has not sent has arrived from another file.
@@ -311,7 +240,7 @@ impl<'a> Source<'a> {
         if at_end || stamp == file.snapshot.file.stamp || self.has_waiting_row(number) {
             return Ok(false);
         }
-        let mut events = Events::open(&file.snapshot, self.format(), Progress::default())?;
+        let mut events = file.events(self.format())?;
         if waiting_key.is_some() {
             let mut counts = HashMap::new();
             while let Some(row) = events.read()? {

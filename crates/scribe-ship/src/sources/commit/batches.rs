@@ -14,7 +14,6 @@ use crate::sources::ledger::{
 use crate::sources::logs::catalog::{FirstEvent, KnownPosition};
 use crate::sources::notice::Notice;
 use crate::sources::position::{Batch, ENTRIES_MAX, Gap, GapKind, Number, Position, Span, Start};
-use crate::sources::private_hash::private_hash;
 use crate::sources::row_keys::{KeyHash, KeyRecord};
 use crate::sources::source::Source;
 
@@ -68,8 +67,7 @@ pub(crate) struct Committer {
     /// A transaction that was refused, perhaps only because its first attempt had been appended.
     unconfirmed: Vec<Update>,
     foreign_changes: u32,
-    /// How many events it has appended or deferred.
-    pub(crate) taken_events: usize,
+    taken_events: usize,
 }
 
 impl Committer {
@@ -91,8 +89,13 @@ impl Committer {
         }
     }
 
+    /// How many events it has appended or deferred.
+    pub(crate) fn taken_events(&self) -> usize {
+        self.taken_events
+    }
+
     /// Whether a batch of so many entries and bytes takes no further one.
-    pub(crate) fn is_full(&self, entries: usize, bytes: usize) -> bool {
+    pub(super) fn is_full(&self, entries: usize, bytes: usize) -> bool {
         // The receipts of a batch then fit into one request.
         entries >= RECEIPTS_MAX || bytes + entries * self.entry_length >= self.batch_length_max
     }
@@ -108,7 +111,7 @@ impl Committer {
     }
 
     /// Takes all events of a file for a transaction with the next files, if it can share one. Returns whether it has.
-    pub(crate) fn defer(
+    pub(super) fn defer(
         &mut self,
         source: &mut Source<'_>,
         update: &Update,
@@ -136,12 +139,8 @@ impl Committer {
             return Ok(false);
         }
         let index = DEFERRED_INDEX + file.events.len() as u64;
-        note_last_entry(
-            source,
-            &file.update,
-            index,
-            file.events.last().map(|it| &it.event.bytes[..]),
-        );
+        let last = file.events.last().map(|it| &it.event.bytes[..]);
+        source.catalog.note_last_entry(file.update.number, index, last);
         set_position(source, file.update.clone(), index);
         self.taken_events += file.events.len();
         self.deferred.push(file);
@@ -167,7 +166,7 @@ impl Committer {
     }
 
     /// How many of these events the next transaction takes. An event in pieces travels alone.
-    pub(crate) fn next_batch(&self, queue: &[QueuedEvent]) -> usize {
+    pub(super) fn next_batch(&self, queue: &[QueuedEvent]) -> usize {
         let mut bytes = 0;
         let fits = |(place, queued): &(usize, &QueuedEvent)| {
             bytes += queued.event.bytes.len();
@@ -220,7 +219,8 @@ impl Committer {
                 {
                     next += part.length();
                     let index = next - 1;
-                    note_last_entry(source, &update, index, part.entries.last().map(|it| it.value));
+                    let last = part.entries.last().map(|it| it.value);
+                    source.catalog.note_last_entry(update.number, index, last);
                     if let Some(keys) = keys {
                         source.keys.add(index - 1 - part.entries.len() as u64, &keys);
                     }
@@ -326,7 +326,7 @@ impl Committer {
         let start = Start { skipped_files: source.catalog.len() as u64, skipped_events };
         let (key, value) = (source.header().start_key(), source.header().encode(&start));
         match commit_alone(source, ConditionalPut { key, value, if_index: None })? {
-            Commit::Appended(_) => source.catalog.has_start = true,
+            Commit::Appended(_) => source.catalog.note_start(),
             Commit::ValueTooLong(error) | Commit::TooLarge(error) => {
                 return Err(Error::Ledger(error));
             }
@@ -404,12 +404,6 @@ fn put_of_keys(source: &Source<'_>, keys: &KeyRecord) -> ConditionalPut {
 fn newest_other(source: &Source<'_>, written: Option<Number>) -> Option<(String, u64)> {
     let newest = source.catalog.newest().filter(|newest| Some(*newest) != written)?;
     Some((source.header().position_key(newest), source.catalog.get(newest).index))
-}
-
-/// `value` is that of the entry before the position at `index`, if the position has entries.
-fn note_last_entry(source: &mut Source<'_>, update: &Update, index: u64, value: Option<&[u8]>) {
-    let sent = value.map(|value| (update.number, (index - 1, private_hash(value))));
-    source.catalog.last_sent.extend(sent);
 }
 
 /// Notes a position that is in the ledger.

@@ -202,7 +202,7 @@ impl Transfer<'_, '_> {
         // By this gap, `scribe forget` finds the other parts of a line. A remainder always begins a batch.
         let has_beginning = self.sent.cursor().inside_line || is_document(self.source.format());
         if batch[0].event.is_remainder && has_beginning {
-            update.gap = Some(self.source.gap(GapKind::SplitLine, self.number));
+            update.gap = Some(self.source.catalog.gap(GapKind::SplitLine, self.number));
         }
         if let Some(shorter_index) = batch[0].shorter_index {
             update.gap = Some(Gap {

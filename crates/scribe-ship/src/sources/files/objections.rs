@@ -5,7 +5,7 @@ use scribe_events::input::InputFormat;
 use scribe_events::reader::Layout;
 use scribe_events::vendor::{Inspection, Vendor as _};
 
-use super::reading::{Events, Progress, has_table_name};
+use super::reading::has_table_name;
 use super::survey::SurveyedFile;
 use crate::kinds::{Kind, Mismatch};
 use crate::sources::error::{Error, FileProblem, ProblemKind};
@@ -39,7 +39,7 @@ fn objection_to_log(
     kind: &Kind,
     file: &SurveyedFile,
 ) -> Result<Option<FileProblem>, Error> {
-    let mut lines = Events::open(&file.snapshot, format, Progress::default())?;
+    let mut lines = file.events(format)?;
     while let Some(line) = lines.read()?.filter(|line| !file.is_unfinished(line)) {
         match kind.inspect(&line.bytes) {
             Inspection::Event | Inspection::Wrapper(_) => break,
@@ -66,5 +66,5 @@ fn first_value(file: &SurveyedFile) -> Option<Vec<u8>> {
         layout: Layout { events_in: Some(".".to_owned()), ..Layout::default() },
         ..InputFormat::default()
     };
-    Some(Events::open(&file.snapshot, &format, Progress::default()).ok()?.read().ok()??.bytes)
+    Some(file.events(&format).ok()?.read().ok()??.bytes)
 }

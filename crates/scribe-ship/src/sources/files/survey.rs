@@ -131,6 +131,10 @@ impl SurveyedFile {
         })
     }
 
+    pub(crate) fn events(&self, format: &InputFormat) -> Result<Events<'_>, Error> {
+        Events::open(&self.snapshot, format, Progress::default())
+    }
+
     /// Zero unless the whole file was read.
     pub(crate) fn length(&self) -> FileLength {
         let end = self.whole.as_ref().map(|whole| whole.end.cursor()).unwrap_or_default();

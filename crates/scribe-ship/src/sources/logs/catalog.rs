@@ -1,16 +1,21 @@
 //! The positions of a source, in memory, and which of them a file may belong to.
 
+use std::cell::RefCell;
 use std::collections::HashMap;
 use std::ops::Range;
+use std::path::{Path, PathBuf};
 
 use scribe_client::wire::KEYS_GET_MAX;
 
-use crate::sources::error::Error;
-use crate::sources::files::listing::{FileId, FileListing, ListedFile};
+use crate::sources::error::{Error, FileProblem, ProblemKind};
+use crate::sources::files::listing::{FileId, FileListing, ListedFile, is_in_place, shown};
 use crate::sources::files::reading::Progress;
-use crate::sources::ledger::{Commitment, DEFERRED_INDEX, EndEvent, Ends, Ledger, commitments_of};
-use crate::sources::position::{Header, Number, Position, Start, State};
+use crate::sources::ledger::{
+    Commitment, DEFERRED_INDEX, EndEvent, Ends, Ledger, StoredEvent, commitments_of,
+};
+use crate::sources::position::{Gap, GapKind, Number, Position, Start, State};
 use crate::sources::private_hash::private_hash;
+use crate::sources::settings::Settings;
 
 /// A position, and what this process has learned about its file.
 pub(crate) struct KnownPosition {
@@ -63,11 +68,13 @@ pub(crate) enum FirstEvent {
     },
 }
 
-#[derive(Default)]
-pub(crate) struct Catalog {
+/// The state of this directory. The other files add the methods that compare files with it.
+pub(crate) struct Catalog<'a> {
+    pub(super) ledger: &'a dyn Ledger,
+    pub(super) settings: Settings,
     positions: Vec<KnownPosition>,
     /// The mark of `--from-end` is written.
-    pub(crate) has_start: bool,
+    has_start: bool,
     /// The position with the highest index in the ledger. It ends its transaction.
     newest: Option<Number>,
     by_file: HashMap<FileId, Number>,
@@ -78,21 +85,52 @@ pub(crate) struct Catalog {
     /// Those whose first event this process has not read, by that event's length.
     by_first_length: HashMap<u64, Vec<Number>>,
     /// The index and private hash of the last entry that this process has sent for a position.
-    pub(crate) last_sent: HashMap<Number, (u64, u64)>,
+    last_sent: HashMap<Number, (u64, u64)>,
     /// The index of the newest position when the files were listed.
-    pub(crate) listed_after: Option<u64>,
+    listed_after: Option<u64>,
+    /// The first events that this process has sampled, by the index of the position's version.
+    pub(super) samples: RefCell<HashMap<u64, Vec<(u64, StoredEvent)>>>,
 }
 
 fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
-impl Catalog {
+impl<'a> Catalog<'a> {
+    /// Has no positions until it is loaded.
+    pub(crate) fn new(ledger: &'a dyn Ledger, settings: Settings) -> Catalog<'a> {
+        Catalog {
+            ledger,
+            settings,
+            positions: Vec::new(),
+            has_start: false,
+            newest: None,
+            by_file: HashMap::new(),
+            by_path: HashMap::new(),
+            by_name: HashMap::new(),
+            by_first_hash: HashMap::new(),
+            by_first_length: HashMap::new(),
+            last_sent: HashMap::new(),
+            listed_after: None,
+            samples: RefCell::default(),
+        }
+    }
+
+    pub(crate) fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    /// Returns the previous settings.
+    pub(crate) fn replace_settings(&mut self, settings: Settings) -> Settings {
+        std::mem::replace(&mut self.settings, settings)
+    }
+
     /// Reads all positions. What was learned about an unchanged one is kept.
     ///
     /// # Errors
     /// A position is erased, or is of another stream or splitting.
-    pub(crate) fn load(&mut self, ledger: &dyn Ledger, header: &Header) -> Result<(), Error> {
+    pub(crate) fn load(&mut self) -> Result<(), Error> {
+        let (ledger, header) = (self.ledger, self.settings.header());
         let start = header.start_key();
         let has_start = match ledger.latest(std::slice::from_ref(&start))?.pop().flatten() {
             Some(version) => {
@@ -118,9 +156,9 @@ impl Catalog {
             }
             wanted = KEYS_GET_MAX;
         }
-        let mut earlier = std::mem::replace(self, Catalog { has_start, ..Catalog::default() })
-            .positions
-            .into_iter();
+        // The samples go too: after a restore, an index may be that of another position.
+        let empty = Catalog { has_start, ..Catalog::new(ledger, self.settings.clone()) };
+        let mut earlier = std::mem::replace(self, empty).positions.into_iter();
         for ((index, position), number) in loaded.into_iter().zip(1..) {
             let unchanged =
                 earlier.next().filter(|known| known.index == index && known.position == position);
@@ -166,6 +204,19 @@ impl Catalog {
         }
     }
 
+    pub(crate) fn note_start(&mut self) {
+        self.has_start = true;
+    }
+
+    pub(crate) fn note_listing(&mut self) {
+        self.listed_after = self.newest_index();
+    }
+
+    /// `value` is that of the entry before the position at `index`, if the position has entries.
+    pub(crate) fn note_last_entry(&mut self, number: Number, index: u64, value: Option<&[u8]>) {
+        self.last_sent.extend(value.map(|value| (number, (index - 1, private_hash(value)))));
+    }
+
     pub(crate) fn get(&self, number: Number) -> &KnownPosition {
         &self.positions[number - 1]
     }
@@ -203,8 +254,59 @@ impl Catalog {
     }
 
     /// Indexes that include each version of a position. A history shows only whole transactions, and one can have many files.
-    pub(crate) fn indexes_of(&self, number: Number) -> Range<u64> {
+    pub(super) fn indexes_of(&self, number: Number) -> Range<u64> {
         0..self.get(number).index.max(self.newest_index().unwrap_or(0)) + 1
+    }
+
+    /// Whether the source has recorded nothing yet.
+    pub(crate) fn is_new(&self) -> bool {
+        self.len() == 0 && !self.has_start
+    }
+
+    /// The name of a position's file, for a message.
+    pub(crate) fn name_of(&self, number: Number) -> String {
+        shown(self.get(number).position.file.as_ref())
+    }
+
+    /// Whether `--from-end` applies: the source has sent nothing yet. A service repeats the flag at each start.
+    pub(crate) fn begins_at_end(&self) -> bool {
+        !self.has_start && self.all().all(|(_, known)| known.position.last_index.is_none())
+    }
+
+    /// The open positions whose files cannot be found. A file that cannot be read yet may be one of them.
+    pub(crate) fn lost(
+        &self,
+        listing: &FileListing,
+        problems: &[(PathBuf, FileProblem)],
+    ) -> Vec<Number> {
+        let may_hide = |(path, problem): &(PathBuf, FileProblem), old: &Path| match problem.kind {
+            ProblemKind::Incomplete => path.parent() == old.parent(),
+            ProblemKind::Unreadable => {
+                old.starts_with(path) || path.to_string_lossy().starts_with(&*old.to_string_lossy())
+            }
+            ProblemKind::Unfit | ProblemKind::OtherSplitting | ProblemKind::Derived => false,
+        };
+        let lost = self.open().filter(|(_, position)| {
+            !listing.has(FileId::of(position))
+                && !is_in_place(position)
+                && !problems.iter().any(|problem| may_hide(problem, position.file.as_ref()))
+        });
+        lost.map(|(number, _)| number).collect()
+    }
+
+    /// The gap after a position.
+    pub(crate) fn gap(&self, kind: GapKind, number: Number) -> Gap {
+        let known = self.get(number);
+        let position = &known.position;
+        // An offset counts the bytes of decompressed text, so the two compare only for a plain log.
+        let read = if position.at_end { position.stamp.size } else { position.cursor.offset };
+        let unread_bytes = known
+            .size_seen
+            .checked_sub(read)
+            .filter(|unread| *unread > 0 && read > 0 && kind != GapKind::SplitLine);
+        let (events, offset) = (position.cursor.events, position.cursor.offset);
+        let file = position.file.clone();
+        Gap { kind, position: number, file, events, offset, unread_bytes, shorter_index: None }
     }
 
     /// Whether the position's own file is in the listing.
@@ -226,19 +328,19 @@ impl Catalog {
     }
 
     /// The newest position of each path that rotation may have turned into this file's, unless it was read to its end.
-    pub(crate) fn of_earlier_names(&self, file: &ListedFile) -> Vec<Number> {
+    pub(super) fn of_earlier_names(&self, file: &ListedFile) -> Vec<Number> {
         let numbers = file.earlier_names().into_iter().filter_map(|name| self.of_path(&name));
         numbers.filter(|number| self.get(*number).position.state != State::Closed).collect()
     }
 
     /// The newest position with this path.
-    pub(crate) fn of_path(&self, path: &str) -> Option<Number> {
+    pub(super) fn of_path(&self, path: &str) -> Option<Number> {
         let number = *self.by_path.get(&private_hash(path))?;
         (self.get(number).position.file == path).then_some(number)
     }
 
     /// Whether rotation has begun this file: the newest log of its name still exists, as a file that precedes it.
-    pub(crate) fn is_successor(&self, file: &ListedFile, listing: &FileListing) -> bool {
+    pub(super) fn is_successor(&self, file: &ListedFile, listing: &FileListing) -> bool {
         let files = self.by_path.values().map(|it| (ListedFile::of(&self.get(*it).position), *it));
         let newest = files
             .filter(|(old, _)| old.is_of_same_log(file))
@@ -252,12 +354,12 @@ impl Catalog {
     }
 
     /// The positions whose first event this process has read, and found to have this hash.
-    pub(crate) fn of_first_hash(&self, hash: u64) -> Vec<Number> {
+    pub(super) fn of_first_hash(&self, hash: u64) -> Vec<Number> {
         self.by_first_hash.get(&hash).cloned().unwrap_or_default()
     }
 
     /// The other positions whose first event has this length.
-    pub(crate) fn of_first_length(&self, length: u64) -> Vec<Number> {
+    pub(super) fn of_first_length(&self, length: u64) -> Vec<Number> {
         let numbers = self.by_first_length.get(&length).into_iter().flatten().copied();
         numbers.filter(|number| !matches!(self.get(*number).first, FirstEvent::Hash(_))).collect()
     }
@@ -266,18 +368,14 @@ impl Catalog {
     ///
     /// # Errors
     /// The ledger refuses.
-    pub(crate) fn ask_for_first_events(
-        &mut self,
-        ledger: &dyn Ledger,
-        numbers: &[Number],
-    ) -> Result<(), Error> {
+    pub(super) fn ask_for_first_events(&mut self, numbers: &[Number]) -> Result<(), Error> {
         let is_wanted = |number: &Number| matches!(self.get(*number).first, FirstEvent::NotAsked);
         let wanted: Vec<Number> = numbers.iter().copied().filter(is_wanted).collect();
         for part in wanted.chunks(KEYS_GET_MAX) {
-            let firsts = self.commitments(ledger, part, |position| position.first_index)?;
+            let firsts = self.commitments(part, |position| position.first_index)?;
             let opaque: Vec<Number> =
                 part.iter().copied().filter(|number| !firsts.contains_key(number)).collect();
-            let lasts = self.commitments(ledger, &opaque, |position| position.last_index)?;
+            let lasts = self.commitments(&opaque, |position| position.last_index)?;
             for number in opaque {
                 self.get_mut(number).first =
                     FirstEvent::Opaque { has_last: lasts.contains_key(&number) };
@@ -296,7 +394,7 @@ impl Catalog {
     ///
     /// # Errors
     /// The ledger refuses.
-    pub(crate) fn ends(&self, ledger: &dyn Ledger, numbers: &[Number]) -> Result<Vec<Ends>, Error> {
+    pub(super) fn ends(&self, numbers: &[Number]) -> Result<Vec<Ends>, Error> {
         let known_ends = |number: &Number| {
             let known = self.get(*number);
             let Position { first_index, first_length, last_index, .. } = known.position;
@@ -311,7 +409,7 @@ impl Catalog {
         };
         let wanted = (numbers.iter().flat_map(known_ends))
             .filter_map(|(index, _, hash)| index.filter(|index| !is_fresh(*index, hash)));
-        let mut found = commitments_of(ledger, &Vec::from_iter(wanted))?.into_iter();
+        let mut found = commitments_of(self.ledger, &Vec::from_iter(wanted))?.into_iter();
         let mut end = |(index, length, hash): (Option<u64>, Option<u64>, Option<u64>)| {
             if is_fresh(index?, hash) {
                 return hash.map(EndEvent::Read);
@@ -324,16 +422,15 @@ impl Catalog {
     }
 
     /// For each position that has such an entry, unless it is erased.
-    pub(crate) fn commitments(
+    pub(super) fn commitments(
         &self,
-        ledger: &dyn Ledger,
         numbers: &[Number],
         index_of: fn(&Position) -> Option<u64>,
     ) -> Result<HashMap<Number, Commitment>, Error> {
         let with_index = |number: &Number| Some((*number, index_of(&self.get(*number).position)?));
         let (numbers, indexes): (Vec<Number>, Vec<u64>) =
             numbers.iter().filter_map(with_index).unzip();
-        let found = numbers.into_iter().zip(commitments_of(ledger, &indexes)?);
+        let found = numbers.into_iter().zip(commitments_of(self.ledger, &indexes)?);
         Ok(found.filter_map(|(number, commitment)| Some((number, commitment?))).collect())
     }
 }

@@ -4,15 +4,15 @@
 //! file's first event, its second, and so on. An entry's receipt tells whether it has an event's bytes.
 
 use scribe_client::wire::RECEIPTS_MAX;
-use scribe_events::input::InputFormat;
 
-use super::catalog::KnownPosition;
+use super::catalog::{Catalog, KnownPosition};
 use crate::sources::error::Error;
 use crate::sources::files::lines::EventEnd;
 use crate::sources::files::reading::{Events, Progress};
 use crate::sources::files::survey::SurveyedFile;
 use crate::sources::ledger::{History, Ledger, Order, PENDING_LENGTH_MAX, StoredEvent};
-use crate::sources::position::{Batch, Cursor, Header, Position, Span};
+use crate::sources::position::{Batch, Cursor, Number, Position, Span};
+use crate::sources::settings::Settings;
 
 /// Files can share so many events by chance: a banner, a header, a footer.
 pub(crate) const SHARED_EVENTS_MAX: u64 = 100;
@@ -76,15 +76,19 @@ struct PendingEvent {
 }
 
 pub(crate) struct Comparer<'a> {
-    pub(crate) ledger: &'a dyn Ledger,
-    pub(crate) header: &'a Header,
-    pub(crate) format: &'a InputFormat,
-    pub(crate) key: String,
-    pub(crate) known: &'a KnownPosition,
-    pub(crate) file: &'a SurveyedFile,
+    ledger: &'a dyn Ledger,
+    settings: &'a Settings,
+    key: String,
+    known: &'a KnownPosition,
+    file: &'a SurveyedFile,
 }
 
-impl Comparer<'_> {
+impl<'a> Comparer<'a> {
+    pub(crate) fn new(catalog: &'a Catalog<'_>, number: Number, file: &'a SurveyedFile) -> Self {
+        let (ledger, settings, known) = (catalog.ledger, catalog.settings(), catalog.get(number));
+        Comparer { ledger, settings, key: settings.header().position_key(number), known, file }
+    }
+
     /// Compares all events that both have. It gives up early on a file that has little in common with the position.
     pub(crate) fn all(&self) -> Result<Comparison, Error> {
         self.after(Cursor::default(), 0)
@@ -96,7 +100,7 @@ impl Comparer<'_> {
         if events > SAMPLE_EVENTS {
             let mut history =
                 History::new(self.ledger, &self.key, 0..self.known.index, Order::NewestFirst);
-            while let Some((index, earlier)) = history.read_position(self.header)? {
+            while let Some((index, earlier)) = history.read_position(self.settings.header())? {
                 if earlier.cursor.events + SAMPLE_EVENTS <= events {
                     return self.after(earlier.cursor, index + 1);
                 }
@@ -108,7 +112,8 @@ impl Comparer<'_> {
     /// Compares the events after a cursor. The versions that have them begin at the index `since`.
     fn after(&self, mut cursor: Cursor, since: u64) -> Result<Comparison, Error> {
         let KnownPosition { index, position, .. } = self.known;
-        let events = Events::open(&self.file.snapshot, self.format, Progress::at(cursor))?;
+        let events =
+            Events::open(&self.file.snapshot, self.settings.format(), Progress::at(cursor))?;
         let mut run = Run {
             comparer: self,
             events,
@@ -121,10 +126,11 @@ impl Comparer<'_> {
         let earlier = since..if has_earlier_events { *index } else { since };
         let mut history = History::new(self.ledger, &self.key, earlier, Order::OldestFirst);
         loop {
-            let (at, version) =
-                history.read_position(self.header)?.unwrap_or_else(|| (*index, position.clone()));
+            let (at, version) = history
+                .read_position(self.settings.header())?
+                .unwrap_or_else(|| (*index, position.clone()));
             if version.cursor.events - version.batch.events() != cursor.events {
-                return Err(self.header.erased(&self.key));
+                return Err(self.settings.header().erased(&self.key));
             }
             let goes_on =
                 run.add_batch(at, &version, version.cursor.bytes.saturating_sub(cursor.bytes))?;

@@ -10,12 +10,11 @@ use scribe_client::wire::RECEIPTS_MAX;
 use scribe_events::review::seems_json;
 use scribe_proof::readable;
 
+use super::catalog::Catalog;
 use super::compare::SHARED_EVENTS_MAX;
-use super::samples::Walker;
 use super::walk::{FileStart, Overlap, Walk};
 use crate::sources::error::{Error, FileProblem, ProblemKind};
 use crate::sources::files::listing::{FileListing, is_in_place};
-use crate::sources::files::reading::{Events, Progress};
 use crate::sources::files::survey::{FileLength, SurveyedFile};
 use crate::sources::ledger::StoredEvent;
 use crate::sources::notice::{Kinship, Resemblance, count_of};
@@ -113,7 +112,7 @@ fn is_cleaned(overlap: &Overlap) -> bool {
     overlap.has_erased && overlap.equal > overlap.changed && is_same_log
 }
 
-impl Walker<'_> {
+impl Catalog<'_> {
     /// The position with which a new file shares events. `similar` has some of them at the same places.
     pub(crate) fn relation(
         &self,
@@ -123,7 +122,7 @@ impl Walker<'_> {
     ) -> Result<Option<Relation>, Error> {
         if let Some((number, overlap)) = self.earlier_form(file, similar, listing)? {
             // Beside its original, it may be half written, and end with a changed line.
-            let has_changed_end = overlap.parts() && self.catalog.has_its_file(number, listing);
+            let has_changed_end = overlap.parts() && self.has_its_file(number, listing);
             let kinship = match overlap.changed {
                 0 if overlap.has_erased && has_changed_end => Kinship::Changed,
                 0 => Kinship::Edited,
@@ -136,11 +135,11 @@ impl Walker<'_> {
         }
         // Tables and lists overlap only if they have a row key.
         let is_short = file.length().events <= SHARED_EVENTS_MAX && !self.has_objects(file)?;
-        if is_document(self.format) || is_short {
+        if is_document(self.settings.format()) || is_short {
             return Ok(None);
         }
-        let mut numbers = Vec::from_iter((1..=self.catalog.len()).rev().take(RECENT_POSITIONS));
-        let same_name = self.catalog.of_same_name(&file.snapshot.file);
+        let mut numbers = Vec::from_iter((1..=self.len()).rev().take(RECENT_POSITIONS));
+        let same_name = self.of_same_name(&file.snapshot.file);
         for number in similar.into_iter().chain(same_name) {
             numbers.extend((!numbers.contains(&number)).then_some(number));
         }
@@ -149,8 +148,9 @@ impl Walker<'_> {
 
     /// Whether the file is taken as JSON lines. Unlike a line of text, an object in two files is likely to be one event.
     fn has_objects(&self, file: &SurveyedFile) -> Result<bool, Error> {
-        let first = Events::open(&file.snapshot, self.format, Progress::default())?.read()?;
-        Ok(!self.format.layout.only_lines && first.is_some_and(|first| seems_json(&first.bytes)))
+        let first = file.events(self.settings.format())?.read()?;
+        Ok(!self.settings.format().layout.only_lines
+            && first.is_some_and(|first| seems_json(&first.bytes)))
     }
 
     /// What a file that continues the position `own` shares with the other positions.
@@ -160,9 +160,9 @@ impl Walker<'_> {
         own: Number,
     ) -> Result<Option<Relation>, Error> {
         // The position names them, so a run that has ended among the common events can go on.
-        let named = &self.catalog.get(own).position.shares_with;
+        let named = &self.get(own).position.shares_with;
         let mut shared = None::<Relation>;
-        for number in named.iter().filter(|number| (1..=self.catalog.len()).contains(*number)) {
+        for number in named.iter().filter(|number| (1..=self.len()).contains(*number)) {
             let overlap = self.overlap(*number, file, true)?;
             let relation =
                 Relation { kinship: Kinship::Overlapping, earlier: vec![*number], overlap };
@@ -186,10 +186,10 @@ impl Walker<'_> {
         if numbers.is_empty() {
             return Ok(None);
         }
-        let ends = self.catalog.ends(self.ledger, numbers)?;
+        let ends = self.ends(numbers)?;
         // For each earlier file, the lines that equal its first event and its last event.
         let mut hits = vec![[None; 2]; numbers.len()];
-        let mut events = Events::open(&file.snapshot, self.format, Progress::default())?;
+        let mut events = file.events(self.settings.format())?;
         while let Some(event) = events.read()? {
             let hash = private_hash(&event.bytes);
             for (ends, [first, last]) in ends.iter().zip(&mut hits) {
@@ -218,7 +218,7 @@ impl Walker<'_> {
             }
             let Some(kinship) = self.as_window(file, &overlap)? else {
                 if has_objects && overlap.equal > 0 && !self.is_new_log(file, &overlap, listing) {
-                    let earlier = &self.catalog.get(*number).position.file;
+                    let earlier = &self.get(*number).position.file;
                     return Err(Error::File(FileProblem::new(
                         ProblemKind::OtherSplitting,
                         format!(
@@ -247,7 +247,7 @@ impl Walker<'_> {
         // A line in the place of an erased event proves nothing.
         let may_be_edited =
             !overlap.is_uncompared(1) && (overlap.place_of(1).is_some() || has_all_events);
-        !may_be_edited && self.catalog.is_successor(&file.snapshot.file, listing)
+        !may_be_edited && self.is_successor(&file.snapshot.file, listing)
     }
 
     /// Whether the two go on together from the beginning of one to the end of one.
@@ -260,7 +260,7 @@ impl Walker<'_> {
         }
         // Equal bytes are the same event only where events differ, as lines with an ID or a time do.
         let mut common = HashSet::new();
-        let mut events = Events::open(&file.snapshot, self.format, Progress::default())?;
+        let mut events = file.events(self.settings.format())?;
         while let Some(event) = events.read()? {
             common.extend(
                 overlap.place_of(event.after.cursor().events).map(|_| private_hash(&event.bytes)),
@@ -273,32 +273,32 @@ impl Walker<'_> {
     }
 
     /// The position of which this new file is a later form: its own file is gone, or this one is its cleaned form.
-    pub(crate) fn earlier_form(
+    pub(super) fn earlier_form(
         &self,
         file: &SurveyedFile,
         similar: Option<Number>,
         listing: &FileListing,
     ) -> Result<Option<(Number, Overlap)>, Error> {
-        let own = self.catalog.of_file(&file.snapshot.file);
+        let own = self.of_file(&file.snapshot.file);
         let has_no_file = |number: &Number| {
-            let position = &self.catalog.get(*number).position;
+            let position = &self.get(*number).position;
             // Before a dry run or a check, no sender has noted that this very file is rewritten.
             own == Some(*number)
-                || !self.catalog.has_its_file(*number, listing)
+                || !self.has_its_file(*number, listing)
                     && (position.state == State::Replaced || !is_in_place(position))
         };
-        let same_name = self.catalog.of_same_name(&file.snapshot.file).filter(has_no_file);
+        let same_name = self.of_same_name(&file.snapshot.file).filter(has_no_file);
         // A rotated file has another name than its position knows.
         let directory = file.snapshot.file.path.parent();
         let is_longer_neighbour = |number: &Number| {
-            let position = &self.catalog.get(*number).position;
+            let position = &self.get(*number).position;
             let FileLength { events, bytes } = file.length();
             // A mask can be longer than the text that it hides.
             let may_be_masked = (CLEANED_EVENTS_MIN..=position.cursor.events).contains(&events);
             (position.cursor.bytes > bytes || may_be_masked)
                 && Path::new(&position.file).parent() == directory
         };
-        let newest = (1..=self.catalog.len()).rev().take(RECEIPTS_MAX);
+        let newest = (1..=self.len()).rev().take(RECEIPTS_MAX);
         // A position that is younger than the listing was read from one of its files.
         let newest = newest.filter(|it| *it <= listing.earlier_positions || own == Some(*it));
         let neighbours: Vec<Number> =
@@ -327,7 +327,7 @@ impl Walker<'_> {
         listing: &FileListing,
     ) -> Result<Option<(Number, Overlap)>, Error> {
         // The search costs receipts for each file, and a source of lists can have very many small ones.
-        let searched = match is_document(self.format) {
+        let searched = match is_document(self.settings.format()) {
             true => Vec::new(),
             false => self.with_erased_start(file, listing)?,
         };
@@ -348,15 +348,14 @@ impl Walker<'_> {
         file: &SurveyedFile,
         listing: &FileListing,
     ) -> Result<Vec<Number>, Error> {
-        let events = |number: &Number| self.catalog.get(*number).position.cursor.events;
+        let events = |number: &Number| self.get(*number).position.cursor.events;
         // The search costs a receipt for each position, so a small file gets a short one.
         let most = file.length().events.clamp(SEARCHED_POSITIONS_MIN, RECEIPTS_MAX as u64) as usize;
         // A file is cleaned after an erasure, so its log was sent before the file was listed.
-        let newest = (1..=listing.earlier_positions.min(self.catalog.len())).rev().take(most);
+        let newest = (1..=listing.earlier_positions.min(self.len())).rev().take(most);
         let mut numbers = Vec::from_iter(newest.filter(|number| events(number) > 1));
         if !numbers.is_empty() {
-            let firsts =
-                self.catalog.commitments(self.ledger, &numbers, |position| position.first_index)?;
+            let firsts = self.commitments(&numbers, |position| position.first_index)?;
             numbers.retain(|number| !firsts.contains_key(number));
         }
         if let Some(older) = numbers.get_mut(RECENT_POSITIONS..) {
@@ -370,7 +369,7 @@ impl Walker<'_> {
     fn has_early_event(&self, number: Number, file: &SurveyedFile) -> Result<bool, Error> {
         let mut samples = self.sample(&[number], RECEIPTS_MAX as u64)?.remove(0);
         samples.truncate(EARLY_SAMPLES);
-        let mut events = Events::open(&file.snapshot, self.format, Progress::default())?;
+        let mut events = file.events(self.settings.format())?;
         for _ in 0..RECEIPTS_MAX {
             let Some(event) = events.read()? else { break };
             if samples.iter().any(|(_, sample)| sample.is_of(&event.bytes)) {
@@ -388,13 +387,11 @@ impl Walker<'_> {
         mut neighbours: Vec<Number>,
     ) -> Result<Option<Number>, Error> {
         neighbours.extend(same_name);
-        let lasts =
-            self.catalog.commitments(self.ledger, &neighbours, |position| position.last_index)?;
+        let lasts = self.commitments(&neighbours, |position| position.last_index)?;
         if lasts.is_empty() {
             return Ok(None);
         }
-        let (mut events, mut last) =
-            (Events::open(&file.snapshot, self.format, Progress::default())?, None);
+        let (mut events, mut last) = (file.events(self.settings.format())?, None);
         let own = same_name.and_then(|number| lasts.get(&number));
         while let Some(event) = events.read()? {
             if own.is_some_and(|own| own.is_of(&event.bytes)) {
@@ -415,7 +412,7 @@ impl Walker<'_> {
         file: &SurveyedFile,
         is_thorough: bool,
     ) -> Result<Overlap, Error> {
-        let mut walk = Walk::new(file, self.format, is_thorough)?;
+        let mut walk = Walk::new(file, self.settings.format(), is_thorough)?;
         let mut spans = self.spans(number);
         let mut places = Vec::new();
         while let Some((span, _)) = spans.read()? {

@@ -8,13 +8,15 @@ use std::cmp::Ordering;
 
 use scribe_events::compressed_files::ENDINGS;
 
+use super::catalog::Catalog;
 use crate::sources::error::{Error, FileProblem, ProblemKind};
 use crate::sources::files::listing::{FileId, FileListing, is_in_place};
 use crate::sources::files::survey::SurveyedFile;
 use crate::sources::ledger::{History, Order};
 use crate::sources::position::{Number, State};
 use crate::sources::settings::splitting::is_document;
-use crate::sources::source::Source;
+
+const HINT: &str = "move it away. If it is an older log that was never sent, give it its time with `touch -d`; another log needs another name";
 
 /// Whether a name is a log's with a word after it, as `audit.log.all`. `app-error.log` is no form of `app`.
 fn adds_word(log: &str, name: &str) -> bool {
@@ -25,32 +27,32 @@ fn adds_word(log: &str, name: &str) -> bool {
         && words.any(|word| word.len() > 1 && word != "log" && !ENDINGS.contains(&word))
 }
 
-impl Source<'_> {
-    /// The position of the log after which this file is named, if no rotation can have made it.
+impl Catalog<'_> {
+    /// Refuses a file that is named after a log, if no rotation can have made it.
     ///
     /// `is_known` says that the file begins with the events of a position, as a rotated file from a backup does.
-    pub(crate) fn log_of_handmade(
+    pub(crate) fn expect_not_handmade(
         &self,
         surveyed: &SurveyedFile,
         is_known: bool,
         listing: &FileListing,
-    ) -> Result<Option<Number>, Error> {
-        if is_document(self.format()) {
-            return Ok(None);
+    ) -> Result<(), Error> {
+        if is_document(self.settings.format()) {
+            return Ok(());
         }
         let file = &surveyed.snapshot.file;
         for log in file.earlier_names() {
             let is_followed = |number: &Number| {
-                *number <= listing.earlier_positions && self.catalog.has_its_file(*number, listing)
+                *number <= listing.earlier_positions && self.has_its_file(*number, listing)
             };
-            let Some(number) = self.catalog.of_path(&log).filter(is_followed) else { continue };
-            let position = &self.catalog.get(number).position;
+            let Some(number) = self.of_path(&log).filter(is_followed) else { continue };
+            let position = &self.get(number).position;
             let has_word = adds_word(&log, &file.name());
             if !has_word && (is_known || position.state != State::Open || !is_in_place(position)) {
                 continue;
             }
             let began_ns = self.first_seen_ns(number)?;
-            let earlier = || self.catalog.all().take(number - 1).map(|(_, known)| &known.position);
+            let earlier = || self.all().take(number - 1).map(|(_, known)| &known.position);
             // Some loggers never rename a file: `audit.log.1` is then the successor of `audit.log`.
             let is_renamed_by_rotation = || {
                 earlier().any(|old| old.file.starts_with(&log) && old.stamp.modified_ns <= began_ns)
@@ -65,16 +67,20 @@ impl Source<'_> {
                 Ordering::Greater => has_word || is_renamed_by_rotation(),
             };
             if is_handmade {
-                return Ok(Some(number));
+                let rule = format!(
+                    "it is named after {}, but no rotation has made it, so it may have lines that were sent or erased",
+                    self.name_of(number)
+                );
+                return Err(Error::File(FileProblem::new(ProblemKind::Derived, rule, HINT)));
             }
         }
-        Ok(None)
+        Ok(())
     }
 
     /// Whether the file contains an event of this log or its rotated files, or an erasure makes that impossible to tell.
     fn may_repeat_events_of(&self, log: &str, file: &SurveyedFile) -> Result<bool, Error> {
-        for (number, _) in self.catalog.all().filter(|(_, it)| it.position.file.starts_with(log)) {
-            let overlap = self.walker().overlap(number, file, true)?;
+        for (number, _) in self.all().filter(|(_, it)| it.position.file.starts_with(log)) {
+            let overlap = self.overlap(number, file, true)?;
             if overlap.equal > 0 || overlap.has_erased {
                 return Ok(true);
             }
@@ -82,23 +88,12 @@ impl Source<'_> {
         Ok(false)
     }
 
-    /// The refusal of a file for which [`Source::log_of_handmade`] has found this position.
-    pub(crate) fn handmade_from(&self, number: Number) -> Error {
-        let log = self.name_of(number);
-        Error::File(FileProblem::new(
-            ProblemKind::Derived,
-            format!(
-                "it is named after {log}, but no rotation has made it, so it may have lines that were sent or erased"
-            ),
-            "move it away. If it is an older log that was never sent, give it its time with `touch -d`; another log needs another name",
-        ))
-    }
-
     /// When the position's file was last changed before its first events were sent.
     fn first_seen_ns(&self, number: Number) -> Result<i64, Error> {
-        let (key, versions) = (self.header().position_key(number), self.catalog.indexes_of(number));
+        let (key, versions) =
+            (self.settings.header().position_key(number), self.indexes_of(number));
         let mut history = History::new(self.ledger, &key, versions, Order::OldestFirst);
-        let (_, first) = history.read_position(self.header())?.ok_or(Error::Outdated)?;
+        let (_, first) = history.read_position(self.settings.header())?.ok_or(Error::Outdated)?;
         Ok(first.stamp.modified_ns)
     }
 }

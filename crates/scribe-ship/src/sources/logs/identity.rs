@@ -11,7 +11,7 @@
 use std::collections::HashSet;
 use std::path::Path;
 
-use super::catalog::FirstEvent;
+use super::catalog::{Catalog, FirstEvent};
 use super::compare::{Comparer, Comparison, SHARED_EVENTS_MAX};
 use crate::sources::error::{Error, FileProblem, ProblemKind};
 use crate::sources::files::listing::{FileListing, ListedFile};
@@ -19,7 +19,7 @@ use crate::sources::files::reading::{Events, Progress};
 use crate::sources::files::survey::{FileLength, SurveyedFile};
 use crate::sources::notice::Notice;
 use crate::sources::position::{Number, Position, State};
-use crate::sources::source::Source;
+use crate::sources::status::Status;
 
 pub(crate) enum Identity {
     /// The position was last read from this very file, which still has the events up to this place.
@@ -49,17 +49,15 @@ enum FileMatch {
     Other,
 }
 
-impl Source<'_> {
+impl Catalog<'_> {
     /// Where a position's own file goes on; `None` if it has other content now.
     pub(crate) fn resume(
         &mut self,
         number: Number,
         file: &SurveyedFile,
+        status: &Status,
     ) -> Result<Option<Progress>, Error> {
-        if self.has_row_key() {
-            return Ok((!self.has_lost_unsent_rows(number, file)?).then(Progress::default));
-        }
-        let known = self.catalog.get(number);
+        let known = self.get(number);
         let (progress, stamp) = (known.progress, known.position.stamp);
         if stamp == file.snapshot.file.stamp {
             return Ok(Some(progress.unwrap_or(Progress::at(known.position.cursor))));
@@ -72,7 +70,7 @@ impl Source<'_> {
                     let from = Progress { end, before_last: None, ..progress };
                     self.read_again(file, from, progress)?
                 }
-                _ => Some(self.comparer(number, file).last_events()?)
+                _ => Some(Comparer::new(self, number, file).last_events()?)
                     .filter(|sample| sample.agrees() && !sample.is_shorter)
                     .map(|sample| sample.end),
             };
@@ -83,7 +81,7 @@ impl Source<'_> {
         let comparison = self.compare(number, file)?;
         let is_same = comparison.agrees() && !comparison.is_shorter;
         if is_same && !has_grown {
-            self.report_if_uncompared(number, &file.snapshot.file, &comparison);
+            self.report_if_uncompared(number, &file.snapshot.file, &comparison, status);
         }
         Ok(is_same.then_some(comparison.end))
     }
@@ -94,9 +92,10 @@ impl Source<'_> {
         number: Number,
         file: &ListedFile,
         found: &Comparison,
+        status: &Status,
     ) {
         if found.equal == 0 && found.uncompared() > 0 {
-            self.status.report(Notice::Uncompared {
+            status.report(Notice::Uncompared {
                 file: file.path.clone(),
                 earlier: self.name_of(number),
                 events: found.uncompared(),
@@ -111,7 +110,7 @@ impl Source<'_> {
         from: Progress,
         to: Progress,
     ) -> Result<Option<Progress>, Error> {
-        let mut events = Events::open(&file.snapshot, self.format(), from)?;
+        let mut events = Events::open(&file.snapshot, self.settings.format(), from)?;
         let end = to.cursor();
         for number in from.cursor().events + 1..=end.events {
             let left = end.bytes.saturating_sub(events.progress().cursor().bytes);
@@ -136,19 +135,17 @@ impl Source<'_> {
         numbers: &[Number],
         file: &SurveyedFile,
     ) -> Result<Vec<Number>, Error> {
-        self.catalog.ask_for_first_events(self.ledger, numbers)?;
+        self.ask_for_first_events(numbers)?;
         let mut first_event = None;
         let mut alike = Vec::new();
         for number in numbers {
-            let known = self.catalog.get(*number);
+            let known = self.get(*number);
             let is_alike = match &known.first {
                 FirstEvent::Hash(hash) => *hash == file.first_hash,
                 _ if known.position.first_length != file.first_length => false,
                 FirstEvent::Commitment(commitment) => {
                     if first_event.is_none() {
-                        first_event =
-                            Events::open(&file.snapshot, self.format(), Progress::default())?
-                                .read()?;
+                        first_event = file.events(self.settings.format())?.read()?;
                     }
                     first_event.as_ref().is_some_and(|event| commitment.is_of(&event.bytes))
                 }
@@ -159,28 +156,16 @@ impl Source<'_> {
         Ok(alike)
     }
 
-    fn comparer<'b>(&'b self, number: Number, file: &'b SurveyedFile) -> Comparer<'b> {
-        let (header, format) = (self.header(), self.format());
-        Comparer {
-            ledger: self.ledger,
-            header,
-            format,
-            key: header.position_key(number),
-            known: self.catalog.get(number),
-            file,
-        }
-    }
-
     /// Compares all events. A file that this process has read before, under any name, needs no receipts.
-    pub(crate) fn compare(&self, number: Number, file: &SurveyedFile) -> Result<Comparison, Error> {
-        let known = self.catalog.get(number);
+    fn compare(&self, number: Number, file: &SurveyedFile) -> Result<Comparison, Error> {
+        let known = self.get(number);
         if let Some(progress) = known.progress.filter(|progress| !progress.is_partial)
             && matches!(known.first, FirstEvent::Hash(hash) if hash == file.first_hash)
             && let Some(end) = self.read_again(file, Progress::default(), progress)?
         {
             return Ok(Comparison { equal: end.cursor().events, end, ..Comparison::default() });
         }
-        self.comparer(number, file).all()
+        Comparer::new(self, number, file).all()
     }
 
     /// `file` must be surveyed whole.
@@ -193,34 +178,33 @@ impl Source<'_> {
         listing: &FileListing,
     ) -> Result<Identity, Error> {
         let (listed, FileLength { events, bytes }) = (&file.snapshot.file, file.length());
-        if events == 0 || self.has_row_key() || self.is_from_end {
+        if events == 0 || self.settings.has_row_key() {
             return Ok(Identity::New(None));
         }
-        let mut candidates = Vec::from_iter(self.catalog.of_file(listed));
-        candidates.extend(self.catalog.of_earlier_names(listed));
-        candidates.extend(self.catalog.of_same_name(listed));
-        candidates.extend(self.catalog.of_first_hash(file.first_hash));
+        let mut candidates = Vec::from_iter(self.of_file(listed));
+        candidates.extend(self.of_earlier_names(listed));
+        candidates.extend(self.of_same_name(listed));
+        candidates.extend(self.of_first_hash(file.first_hash));
         let (mut tried, mut is_undecidable) = (HashSet::new(), false);
         let (mut same, mut similar) = (None::<(Number, Comparison)>, None::<(Number, Comparison)>);
         for is_second_round in [false, true] {
             // These cost a receipt and a hash each, so a file that its name has found does without them.
             if is_second_round {
-                candidates =
-                    self.beginning_like(&self.catalog.of_first_length(file.first_length), file)?;
+                candidates = self.beginning_like(&self.of_first_length(file.first_length), file)?;
                 // Of a file that is wholly erased, only a copy can be known.
                 candidates.retain(|number| {
-                    let known = self.catalog.get(*number);
+                    let known = self.get(*number);
                     !matches!(known.first, FirstEvent::Opaque { has_last: false })
                         || known.position.cursor.bytes == bytes
                         || self.may_be_compressed_form(*number, file, listing)
                 });
                 // A comparison takes requests for each position, so those with an erased first event are sampled together.
                 let is_opaque = |number: &Number| {
-                    matches!(self.catalog.get(*number).first, FirstEvent::Opaque { has_last: true })
+                    matches!(self.get(*number).first, FirstEvent::Opaque { has_last: true })
                 };
                 let opaque = Vec::from_iter(candidates.iter().copied().filter(is_opaque));
                 if !opaque.is_empty() {
-                    let differing = self.walker().differing_at_start(&opaque, file)?;
+                    let differing = self.differing_at_start(&opaque, file)?;
                     candidates.retain(|number| !differing.contains(number));
                 }
             }
@@ -253,7 +237,6 @@ impl Source<'_> {
                 if found.is_shorter
                     && found.erased > 0
                     && self
-                        .walker()
                         .earlier_form(file, Some(number), listing)?
                         .is_some_and(|(_, overlap)| overlap.equal > found.equal) =>
             {
@@ -272,7 +255,7 @@ impl Source<'_> {
             Some((number, found))
                 if found.is_shorter
                     && found.begins_erased
-                    && self.catalog.is_successor(listed, listing) =>
+                    && self.is_successor(listed, listing) =>
             {
                 let rule = format!("it may be a partial copy of {}", self.name_of(number));
                 let problem = FileProblem::incomplete(rule);
@@ -280,9 +263,7 @@ impl Source<'_> {
             }
             Some((number, found)) => Ok(Identity::Known(number, found)),
             // An edited file is known by its later events, if only the first ones are erased.
-            None if is_undecidable
-                && self.walker().earlier_form(file, None, listing)?.is_none() =>
-            {
+            None if is_undecidable && self.earlier_form(file, None, listing)?.is_none() => {
                 Err(Error::File(FileProblem::new(
                     ProblemKind::Derived,
                     "by its length or its name, it may be an earlier file whose events are erased or left out",
@@ -303,8 +284,8 @@ impl Source<'_> {
         let last = |position: &Position| position.last_index;
         Ok(found.is_shorter
             && found.last_erased == Some(found.end.cursor().events)
-            && !self.catalog.has_its_file(number, listing)
-            && self.catalog.commitments(self.ledger, &[number], last)?.is_empty())
+            && !self.has_its_file(number, listing)
+            && self.commitments(&[number], last)?.is_empty())
     }
 
     /// Whether the file may be what rotation has made of an open position's file, under any name.
@@ -314,10 +295,10 @@ impl Source<'_> {
         file: &SurveyedFile,
         listing: &FileListing,
     ) -> bool {
-        let position = &self.catalog.get(number).position;
+        let position = &self.get(number).position;
         file.is_compressed
             && position.state == State::Open
-            && !self.catalog.has_its_file(number, listing)
+            && !self.has_its_file(number, listing)
             && Path::new(&position.file).parent() == file.snapshot.file.path.parent()
     }
 
@@ -328,20 +309,19 @@ impl Source<'_> {
         found: &Comparison,
         listing: &FileListing,
     ) -> FileMatch {
-        let (listed, position) = (&file.snapshot.file, &self.catalog.get(number).position);
+        let (listed, position) = (&file.snapshot.file, &self.get(number).position);
         if !found.agrees() || found.equal == 0 && found.is_shorter {
             // Lines were perhaps removed from it. An export, in contrast, is expected to be replaced by a shorter one.
             let may_be_edited = found.equal + found.differing == 0
                 && (position.state == State::Closed || file.is_compressed)
                 && position.file == listed.name()
-                && self.format().csv.is_none()
+                && self.settings.format().csv.is_none()
                 && file.length().events < position.cursor.events
-                && (self.catalog.of_file(listed) == Some(number)
-                    || !self.catalog.has_its_file(number, listing));
+                && (self.of_file(listed) == Some(number) || !self.has_its_file(number, listing));
             return if may_be_edited { FileMatch::Undecidable } else { FileMatch::Other };
         }
         let is_all = file.length().bytes == position.cursor.bytes;
-        let has_moved = !self.catalog.has_its_file(number, listing);
+        let has_moved = !self.has_its_file(number, listing);
         // A log that has only its start lines is rotated, and its successor begins with the same ones.
         let is_successor = !has_moved
             && position.cursor.events <= SHARED_EVENTS_MAX
@@ -352,10 +332,10 @@ impl Source<'_> {
         }
         let is_same = found.equal > 0
             || self.may_be_compressed_form(number, file, listing)
-            || self.catalog.of_file(listed) == Some(number)
+            || self.of_file(listed) == Some(number)
             || is_all && listed.stamp.has_time_of(&position.stamp)
-            || has_moved && is_all && self.catalog.of_same_name(listed) == Some(number)
-            || has_moved && self.catalog.of_earlier_names(listed).contains(&number);
+            || has_moved && is_all && self.of_same_name(listed) == Some(number)
+            || has_moved && self.of_earlier_names(listed).contains(&number);
         if is_same {
             FileMatch::Same
         } else if is_all && position.cursor.events > SHARED_EVENTS_MAX {

@@ -5,5 +5,5 @@ pub(super) mod compare;
 pub(super) mod edits;
 mod handmade;
 pub(super) mod identity;
-pub(super) mod samples;
+mod samples;
 pub(super) mod walk;

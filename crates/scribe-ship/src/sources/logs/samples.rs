@@ -1,44 +1,26 @@
 //! Samples of earlier files, which tell whether a new file is worth comparing with them.
 
-use std::cell::RefCell;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
 use scribe_client::wire::RECEIPTS_MAX;
-use scribe_events::input::InputFormat;
 
 use super::catalog::{Catalog, KnownPosition};
 use super::compare::FIRST_RECEIPTS;
 use crate::sources::error::Error;
-use crate::sources::files::reading::{Events, Progress};
 use crate::sources::files::survey::SurveyedFile;
-use crate::sources::ledger::{History, Ledger, Order, Spans, StoredEvent};
-use crate::sources::position::{Batch, Header, Number, Span};
+use crate::sources::ledger::{History, Order, Spans, StoredEvent};
+use crate::sources::position::{Batch, Number, Span};
 
-/// What this process has sampled, by the index of the position's version.
-#[derive(Default)]
-pub(crate) struct SampleCache {
-    first_events: RefCell<HashMap<u64, Vec<(u64, StoredEvent)>>>,
-}
-
-/// Reads the entries and samples of a source's positions.
-pub(crate) struct Walker<'a> {
-    pub(crate) ledger: &'a dyn Ledger,
-    pub(crate) header: &'a Header,
-    pub(crate) format: &'a InputFormat,
-    pub(crate) catalog: &'a Catalog,
-    pub(crate) cache: &'a SampleCache,
-}
-
-impl<'a> Walker<'a> {
-    pub(crate) fn spans(&self, number: Number) -> Spans<'a> {
-        let key = self.header.position_key(number);
-        let versions = self.catalog.indexes_of(number);
-        Spans::new(self.header, History::new(self.ledger, &key, versions, Order::OldestFirst))
+impl Catalog<'_> {
+    pub(crate) fn spans(&self, number: Number) -> Spans<'_> {
+        let header = self.settings.header();
+        let (key, versions) = (header.position_key(number), self.indexes_of(number));
+        Spans::new(header, History::new(self.ledger, &key, versions, Order::OldestFirst))
     }
 
     /// The number, from 1, and the place of each of the first `events` of a position.
     pub(crate) fn places(&self, number: Number, events: u64) -> Result<Vec<(u64, Span)>, Error> {
-        let KnownPosition { index, position, .. } = self.catalog.get(number);
+        let KnownPosition { index, position, .. } = self.get(number);
         let (mut numbers, mut places) = (1..=events.min(position.cursor.events), Vec::new());
         let mut add = |span: Span| {
             places.extend(span.places().zip(&mut numbers).map(|(place, event)| (event, place)));
@@ -55,7 +37,7 @@ impl<'a> Walker<'a> {
     }
 
     /// For each position, those of its first `events` that are not erased or skipped, with their numbers.
-    pub(crate) fn sample(
+    pub(super) fn sample(
         &self,
         numbers: &[Number],
         events: u64,
@@ -78,19 +60,19 @@ impl<'a> Walker<'a> {
     }
 
     /// The positions among these that differ from the file in all their first events that can be compared.
-    pub(crate) fn differing_at_start(
+    pub(super) fn differing_at_start(
         &self,
         numbers: &[Number],
         file: &SurveyedFile,
     ) -> Result<HashSet<Number>, Error> {
-        let index = |number: &Number| self.catalog.get(*number).index;
-        let mut cached = self.cache.first_events.borrow_mut();
+        let index = |number: &Number| self.get(*number).index;
+        let mut cached = self.samples.borrow_mut();
         let new =
             Vec::from_iter(numbers.iter().copied().filter(|it| !cached.contains_key(&index(it))));
         cached.extend(new.iter().map(index).zip(self.sample(&new, FIRST_RECEIPTS as u64)?));
         let mut differing = HashSet::new();
         let mut candidates = HashSet::<Number>::from_iter(numbers.iter().copied());
-        let mut events = Events::open(&file.snapshot, self.format, Progress::default())?;
+        let mut events = file.events(self.settings.format())?;
         for row in 1..=FIRST_RECEIPTS as u64 {
             let Some(event) = events.read()? else { break };
             candidates.retain(|number| {

@@ -16,6 +16,7 @@ use serde::Serialize;
 use super::directory::SeededDirectory;
 use super::outcome::{Command, csv};
 use super::seeds;
+use crate::sources::check::check;
 use crate::sources::error::Error;
 use crate::sources::preview::preview;
 
@@ -204,7 +205,7 @@ impl Story {
                         let counts = command.run().counts;
                         assert!(key_from > 0 || counts.gaps == 0, "{counts:?}");
                     }
-                    let unknown = has_key.then(|| command.source().check().ok()?.keyless_rows);
+                    let unknown = has_key.then(|| check(command.source()).ok()?.keyless_rows);
                     checker.unknown = unknown.flatten().map_or(0, |rows| rows.unknown);
                     checker.after_run(&command.ledger.events(), rows, has_key, *is_whole);
                 }

@@ -26,6 +26,7 @@ use scribe_proof::query::records::stream_with_gap;
 
 use self::memory::MemoryLedger;
 use super::Lister;
+use super::check::check;
 use super::error::Error;
 use super::position::{Batch, Cursor, Gap, GapKind, Header, Position, Stamp, State};
 use super::sender::Sender;
@@ -285,7 +286,7 @@ fn check_of_a_changed_line_fetches_each_receipt_once() {
     sender(&ledger, directory.path()).catch_up().unwrap();
     fs::write(&log, lines(0..5_000).replace("line 003000", "LINE 003000")).unwrap();
     File::open(&log).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
-    let report = source(&ledger, directory.path()).check().unwrap();
+    let report = check(source(&ledger, directory.path())).unwrap();
     assert_eq!((report.once, report.differing, report.missing), (4_999, 1, 0));
     assert!(ledger.receipts.get() < 5_100, "{}", ledger.receipts.get());
 }

@@ -8,7 +8,7 @@ use scribe_events::input::InputFormat;
 
 use super::header;
 use super::memory::MemoryLedger;
-use crate::sources::check::CheckReport;
+use crate::sources::check::{CheckReport, check};
 use crate::sources::error::Error;
 use crate::sources::notice::Notice;
 use crate::sources::position::Header;
@@ -83,7 +83,7 @@ impl Command {
     }
 
     pub(super) fn check(&self) -> CheckReport {
-        self.source().check().unwrap()
+        check(self.source()).unwrap()
     }
 
     pub(super) fn try_run(&self, from_end: bool) -> Result<Outcome, Error> {

@@ -10,7 +10,7 @@ use scribe_client::erasure_list::entries;
 use scribe_client::wire::{ErasureAction, ErasureState};
 use scribe_client::{Client, ErrorCode, Keys};
 use scribe_events::input::InputFormat;
-use scribe_ship::sources::check::CheckReport;
+use scribe_ship::sources::check::{CheckReport, check};
 use scribe_ship::sources::error::Error;
 use scribe_ship::sources::notice::count_of;
 use scribe_ship::sources::position::Header;
@@ -269,8 +269,8 @@ impl Job {
         }
     }
 
-    fn check(&self, mut source: Source<'_>) -> Result<(), Failure> {
-        let report = source.check().map_err(|error| failure(error, &self.header.name))?;
+    fn check(&self, source: Source<'_>) -> Result<(), Failure> {
+        let report = check(source).map_err(|error| failure(error, &self.header.name))?;
         self.bar.finish_and_clear();
         print_report(self.arguments.client.output(), &report, self.remote.verifying.is_some())
     }
