@@ -7,7 +7,7 @@ use scribe_proof::{Hash, SignedCheckpoint, sha256};
 use serde_json::Value;
 
 use crate::http::Message;
-use crate::life::{Done, Life, Look};
+use crate::life::{Done, Life, Look, SEGMENT_BYTES};
 use crate::node::{Node, Role};
 use crate::states::State;
 
@@ -213,11 +213,9 @@ impl Life<'_> {
         })
     }
 
-    /// As [`Self::ask_as_strangers`], for a node that starts or joins. The release is known to answer then.
+    /// As [`Self::ask_as_strangers`], for a node that starts or joins.
     pub fn ask_as_strangers_early(&mut self, n: usize) {
-        if self.nodes[n].program == self.setup.program {
-            self.ask_as_strangers(n, u64::MAX, false);
-        }
+        self.ask_as_strangers(n, u64::MAX, false);
     }
 
     /// Asks without a token and with a revoked one, if the ledger's first `size` entries bar them. A node that is not
@@ -273,7 +271,7 @@ impl Life<'_> {
         // A segment ends with a whole frame, and one frame of an import is as long as many small segments.
         let imported = lengths.iter().max().filter(|_| self.past.contains(&State::Imported));
         let segments = SEGMENTS_ON_DISK_MAX + UNINDEXED_SEGMENTS_MAX * u64::from(self.was_indexed);
-        let allowed = segments * self.segment_bytes + imported.unwrap_or(&0);
+        let allowed = segments * SEGMENT_BYTES + imported.unwrap_or(&0);
         let found: u64 = lengths.iter().sum();
         if self.nodes[n].settings.contains_key("archive_keep") && found > allowed {
             let evidence =

@@ -45,13 +45,13 @@ fn is_compressed(path: &Path) -> io::Result<bool> {
 }
 
 impl Life<'_> {
-    /// Draws how a node compresses until its next start. A ledger begins with the defaults, and a release has no such settings.
+    /// Draws how a node compresses until its next start. A ledger begins with the defaults.
     pub fn draw_compression(&mut self, n: usize) {
         self.starts += 1;
         // With dice of its own: a step's other choices must not depend on the number of starts.
         let mut dice = StdRng::seed_from_u64(self.step_seed.rotate_left(32) ^ self.starts);
         let draw = |name| (name, ["auto", "true", "true", "false"][dice.random_range(0..4)].into());
-        if self.starts > 1 && self.nodes[n].program == self.setup.program {
+        if self.starts > 1 {
             self.nodes[n].compression = Settings::from(["pack_files", "archive_pack"].map(draw));
         }
     }

@@ -23,12 +23,13 @@ use crate::store::{Outage, Store};
 /// A silent store speaks again when a command has waited this long. The command's own limit is over a minute.
 const SILENCE: Duration = Duration::from_secs(2);
 
+/// Each ledger has such small segments, so that a short life seals and evicts some.
+pub const SEGMENT_BYTES: u64 = 16 << 10;
+
 /// What all lives of a run share.
 pub struct Setup {
     pub program: PathBuf,
     pub release: Option<PathBuf>,
-    /// Whether `program` is newer than release e116450: it has small segments, and commands that the release lacks.
-    pub is_recent: bool,
     pub server: Option<SocketAddr>,
     /// Longest wait for one condition.
     pub patience: Duration,
@@ -76,7 +77,6 @@ pub struct Life<'a> {
     pub store: Store,
     /// What each voter should have.
     pub settings: Settings,
-    pub segment_bytes: u64,
     pub chronicle: Chronicle,
     /// Breaches after which the life continues.
     pub noted: Vec<Breach>,
@@ -119,7 +119,6 @@ impl<'a> Life<'a> {
             nodes: Vec::new(),
             store,
             settings,
-            segment_bytes: 0,
             chronicle: Chronicle::default(),
             noted: Vec::new(),
             healed: false,
@@ -271,7 +270,7 @@ impl<'a> Life<'a> {
         if ran.ok { Ok(ran) } else { Err(refused(line, &ran.said).into()) }
     }
 
-    /// As [`Self::must`], for `scribe verify` of a file that need not be conclusive. Earlier releases have no flag for that.
+    /// As [`Self::must`], for `scribe verify` of a file that need not be conclusive.
     pub fn verify(&mut self, n: usize, line: &str) -> Done<Ran> {
         let ran = self.run(n, line)?;
         let is_valid = ran.ok || ran.said.contains("the file is valid, but");

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -98,30 +98,6 @@ fn program(path: &Path) -> io::Result<PathBuf> {
     fs::canonicalize(path).map_err(|error| io::Error::other(format!("{}: {error}", path.display())))
 }
 
-/// A release warns of the hidden setting, which it does not know.
-fn is_recent(program: &Path, dir: &Path) -> io::Result<bool> {
-    let mut command = Command::new(program);
-    command
-        .arg("check-config")
-        .current_dir(dir)
-        .env_clear()
-        .env("SCRIBE_TEST_SEGMENT_BYTES", "16KiB");
-    let output = command.output()?;
-    Ok(!String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).contains("means nothing"))
-}
-
-/// The steps that expect a member of the release to hold a feature up, although this release has it.
-fn steps_for_older_releases(release: &Path) -> io::Result<Vec<String>> {
-    let mut steps = Vec::new();
-    for command in ["index", "erase"] {
-        if Command::new(release).args([command, "--help"]).output()?.status.success() {
-            eprintln!("note: the release has `{command}`, so no life draws {command}-too-early");
-            steps.push(format!("{command}-too-early"));
-        }
-    }
-    Ok(steps)
-}
-
 /// Returns whether every promise was kept.
 fn run(arguments: &Arguments) -> io::Result<bool> {
     let beside = std::env::current_exe()?.with_file_name("scribe");
@@ -130,9 +106,6 @@ fn run(arguments: &Arguments) -> io::Result<bool> {
     if release.is_none() && arguments.replay.iter().any(|plan| plan.birth.old) {
         return Err(io::Error::other("a life with +old needs --old"));
     }
-    let mut skipped = arguments.skip.clone();
-    skipped
-        .extend(release.as_deref().map(steps_for_older_releases).transpose()?.unwrap_or_default());
     let mut dir = tempfile::Builder::new().prefix("life").tempdir()?;
     let weed = arguments
         .weed
@@ -140,7 +113,6 @@ fn run(arguments: &Arguments) -> io::Result<bool> {
         .map(|weed| Weed::start(&program(weed)?, &dir.path().join("weed")));
     let weed = weed.transpose()?;
     let setup = Setup {
-        is_recent: is_recent(&tested, dir.path())?,
         program: tested,
         release,
         server: weed.as_ref().map(|weed| weed.address),
@@ -152,7 +124,7 @@ fn run(arguments: &Arguments) -> io::Result<bool> {
         dir: dir.path(),
         table: Mutex::new(Table::from_lines(&earlier.unwrap_or_default())),
         steer: arguments.table.is_some(),
-        skipped: &skipped,
+        skipped: &arguments.skip,
     };
     let (lives, ran) = live_all(&runner, arguments);
     let outcome = report(&runner, arguments, &lives).and_then(|kept| ran.map(|()| kept));

@@ -8,7 +8,6 @@ use crate::checker::hash;
 use crate::http::Message;
 use crate::life::{Done, Life, Look};
 use crate::node::Role;
-use crate::states::State;
 use crate::steps::events::STREAM;
 use crate::traces::Trace;
 
@@ -154,14 +153,12 @@ impl Life<'_> {
             &told["index"]
         })?;
 
-        if !self.is(State::Release) {
-            let events = [person, person, person + 1_000];
-            let events = events.map(|person| self.new_secret(person, STREAM.to_owned()));
-            let lines: Vec<&str> = events.iter().map(|event| &event.value[..]).collect();
-            let request = Message::new(format!("POST /v1/streams/{STREAM}?keep_repeats=false"))
-                .with_body(lines.join("\n"));
-            self.write_secrets(n, &request, events.into(), |told| &told["first_index"])?;
-        }
+        let events = [person, person, person + 1_000];
+        let events = events.map(|person| self.new_secret(person, STREAM.to_owned()));
+        let lines: Vec<&str> = events.iter().map(|event| &event.value[..]).collect();
+        let request = Message::new(format!("POST /v1/streams/{STREAM}?keep_repeats=false"))
+            .with_body(lines.join("\n"));
+        self.write_secrets(n, &request, events.into(), |told| &told["first_index"])?;
         self.refuse_secret(n, person)?;
         if !self.cannot_sign() {
             self.secrets.all[oldest].receipt = Some(self.receipt(n, oldest)?);

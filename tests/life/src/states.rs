@@ -83,7 +83,7 @@ pub const STATES: [(State, &[State]); 29] = [
     (Upgraded, &[]),
 ];
 
-/// A state, and those that are never true with it. The release is spared the states in which its faults are known.
+/// A state, and those that are never true with it. Those of `Release` follow from the steps that it bars.
 const CONFLICTS: [(State, &[State]); 9] = [
     (One, &[Three]),
     (AllLost, &[One, Three, Evicted, Release]),

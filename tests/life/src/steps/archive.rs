@@ -1,15 +1,11 @@
 //! Steps of the archive, and the faults of its store.
 
-use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
-
 use scribe_oracle::{Chronicle, Rule};
 use serde_json::Value;
 
-use super::ledger::SMALL_SEGMENT_BYTES;
 use super::restore::restored;
 use crate::checker::hash;
-use crate::life::{Done, Life, Ran, last_words, refused};
+use crate::life::{Done, Life, Ran, SEGMENT_BYTES, last_words, refused};
 use crate::node::Role;
 use crate::states::State;
 use crate::store::{Damage, Outage};
@@ -117,16 +113,7 @@ impl Life<'_> {
     }
 
     fn check_archive(&mut self, n: usize) -> Done<Ran> {
-        let strict = if self.setup.is_recent { " --expect-entries" } else { "" };
-        let url = self.store.url();
-        // A release lets everyone enter `log/`. Until a newer node has started, the operator corrects that.
-        if let Some(directory) =
-            url.strip_prefix("file://").filter(|_| self.past.contains(&State::Upgraded))
-        {
-            let _ =
-                fs::set_permissions(format!("{directory}/log"), fs::Permissions::from_mode(0o750));
-        }
-        self.run(n, &format!("archive check {url} --output json{strict}"))
+        self.run(n, &format!("archive check {} --output json --expect-entries", self.store.url()))
     }
 }
 
@@ -143,27 +130,19 @@ pub fn first(life: &mut Life<'_>) -> Done {
     life.settle()
 }
 
-/// Makes the archive a fact of a ledger that was begun without it. A release has no such command.
+/// Makes the archive a fact of a ledger that was begun without it.
 pub fn record(life: &mut Life<'_>) -> Done {
     let n = life.any_running();
-    if life.setup.is_recent {
-        life.insist(n, "archive record")?;
-    }
-    Ok(())
+    life.insist(n, "archive record").map(drop)
 }
 
 /// Keeps one segment on each disk, and writes many.
 pub fn evict(life: &mut Life<'_>) -> Done {
-    life.settings.insert("archive_keep", format!("{}B", life.segment_bytes));
+    life.settings.insert("archive_keep", format!("{SEGMENT_BYTES}B"));
     life.roll_out_settings()?;
-    let (count, length) = match life.segment_bytes {
-        SMALL_SEGMENT_BYTES => (10, SMALL_SEGMENT_BYTES as usize * 7 / 8),
-        _ if life.is(State::Evicted) => (1, 100),
-        _ => (26, (8 << 20) - 100),
-    };
     let n = life.any_running();
-    for _ in 0..count {
-        life.put(n, length, "appended")?;
+    for _ in 0..10 {
+        life.put(n, SEGMENT_BYTES as usize * 7 / 8, "appended")?;
     }
     life.settle()?;
     if !life.store.is_whole() {
@@ -223,9 +202,7 @@ pub fn drill(life: &mut Life<'_>) -> Done {
         }
         // A node may upload a piece after a lost one between the two commands. Then only the restore sees a gap.
         let has_new_gap = !restore.ok && life.store.names("log/").ok() != pieces;
-        // Without `--expect-entries`, a place that is really empty passes.
-        if !whole && !has_new_gap && (life.setup.is_recent || !life.store.names("log/")?.is_empty())
-        {
+        if !whole && !has_new_gap {
             life.note(Chronicle::checked_then_restored(size, restored.map(|(size, _)| size)));
         }
     }

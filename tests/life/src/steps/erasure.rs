@@ -7,7 +7,6 @@ use serde_json::Value;
 
 use super::cluster::{replace, start_member};
 use super::events::{SOCKET, STREAM};
-use super::ledger::SMALL_SEGMENT_BYTES;
 use super::transfer::{continue_from_export, make_export};
 use crate::life::{Done, Life, Ran, last_words};
 use crate::secrets::{Fate, Secret, prefix};
@@ -26,12 +25,7 @@ impl Life<'_> {
     pub fn check_erasures(&mut self) -> Done {
         let running = self.running();
         let Some(&n) = running.first().filter(|_| self.secrets.are_pending()) else {
-            let is_cheap = self.segment_bytes == SMALL_SEGMENT_BYTES;
-            return if is_cheap && !self.secrets.gone.is_empty() {
-                self.search_everywhere()
-            } else {
-                Ok(())
-            };
+            return if self.secrets.gone.is_empty() { Ok(()) } else { self.search_everywhere() };
         };
         let is_done = self.until("an erasure is done", |life| {
             let list = life.nodes[n].get("/v1/erasures?action=erase&limit=1000").json();
@@ -232,20 +226,6 @@ pub fn found(life: &mut Life<'_>) -> Done {
         }
     }
     life.disturb()
-}
-
-/// A member of the release would go on serving the values, so the ledger must refuse.
-pub fn too_early(life: &mut Life<'_>) -> Done {
-    let Some(n) = life.running().into_iter().find(|n| life.nodes[*n].program == life.setup.program)
-    else {
-        return Ok(());
-    };
-    let ran = life.run(n, &format!("erase --prefix people/ --yes {SOCKET}"))?;
-    if ran.ok || !ran.said.contains("needs format level 5") {
-        life.note(Err(Rule::Honest
-            .breach("`erase` does not name the member that is too old", last_words(&ran.said))));
-    }
-    life.check(true)
 }
 
 /// Nothing is erased under a hold, also after a restart. Then the hold ends.

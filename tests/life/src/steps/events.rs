@@ -56,9 +56,7 @@ impl Life<'_> {
 
     /// Whether the ledger has the index, by the word of a running voter.
     pub fn look_for_index(&mut self) -> Done {
-        let Some(&n) =
-            self.running().first().filter(|_| self.setup.is_recent && !self.is(State::Release))
-        else {
+        let Some(&n) = self.running().first() else {
             return Ok(());
         };
         let list = self.until("a node lists its indexes", |life| {
@@ -159,22 +157,6 @@ pub fn add_index(life: &mut Life<'_>) -> Done {
     let n = life.any_running();
     life.insist(n, &line)?;
     stream(life)
-}
-
-/// A member of the release does not know indexes, so the ledger must refuse one.
-pub fn add_index_too_early(life: &mut Life<'_>) -> Done {
-    let Some(n) = life.running().into_iter().find(|n| life.nodes[*n].program == life.setup.program)
-    else {
-        return Ok(());
-    };
-    let ran = life.run(n, &format!("index add {STREAM} user {SOCKET}"))?;
-    if ran.ok || !ran.said.contains("needs format level 4") {
-        life.note(Err(Rule::Honest.breach(
-            "`index add` does not name the member that is too old",
-            last_words(&ran.said),
-        )));
-    }
-    Ok(())
 }
 
 pub fn drop_index(life: &mut Life<'_>) -> Done {

@@ -8,23 +8,17 @@ use scribe_oracle::Rule;
 use super::cluster::{replace, start_member};
 use super::transfer::check_export;
 use crate::http::Message;
-use crate::life::{Done, Life, last_words};
+use crate::life::{Done, Life, SEGMENT_BYTES, last_words};
 use crate::node::Role;
 use crate::plan::Birth;
 use crate::states::State;
 
-pub const SMALL_SEGMENT_BYTES: u64 = 16 << 10;
-const REAL_SEGMENT_BYTES: u64 = 64 << 20;
 const ARCHIVE_KEY: &str = "Ehl0Z1Xw7v3mQ9cJkq0b8sT5nYf2uRaD6oLpV4xWi/M=\n";
 
 impl Life<'_> {
     /// Runs what creates a ledger. Only that gets the hidden setting: other nodes must take the size from the ledger.
     pub fn create<T>(&mut self, n: usize, create: impl FnOnce(&mut Self) -> Done<T>) -> Done<T> {
-        self.segment_bytes = REAL_SEGMENT_BYTES;
-        if self.setup.is_recent && self.nodes[n].program == self.setup.program {
-            self.segment_bytes = SMALL_SEGMENT_BYTES;
-            self.nodes[n].settings.insert("test_segment_bytes", format!("{SMALL_SEGMENT_BYTES}B"));
-        }
+        self.nodes[n].settings.insert("test_segment_bytes", format!("{SEGMENT_BYTES}B"));
         let created = create(self);
         self.nodes[n].settings.remove("test_segment_bytes");
         created
@@ -201,16 +195,14 @@ pub fn upgrade(life: &mut Life<'_>) -> Done {
 /// From this level on, nodes compress. Only a ledger that an old release began lacks it.
 pub fn raise_level(life: &mut Life<'_>) -> Done {
     let n = life.any_running();
-    if life.setup.is_recent {
-        life.insist(n, "cluster raise-level 6 --yes")?;
-    }
+    life.insist(n, "cluster raise-level 6 --yes")?;
     fill(life)
 }
 
 /// Seals a few small segments, so that the earlier entries may be compressed.
 pub fn fill(life: &mut Life<'_>) -> Done {
     let n = life.any_running();
-    (0..6).try_for_each(|_| life.put(n, SMALL_SEGMENT_BYTES as usize * 5 / 8, "appended"))
+    (0..6).try_for_each(|_| life.put(n, SEGMENT_BYTES as usize * 5 / 8, "appended"))
 }
 
 pub fn delete_derived(life: &mut Life<'_>) -> Done {

@@ -7,11 +7,10 @@ use scribe_oracle::Rule;
 use serde_json::{Value, json};
 
 use super::events::SOCKET;
-use super::ledger::SMALL_SEGMENT_BYTES;
 use super::restore::back_to;
 use super::transfer::{IMPORT, continue_by, make_export};
 use crate::http::Message;
-use crate::life::{Done, Life, last_words};
+use crate::life::{Done, Life, SEGMENT_BYTES, last_words};
 use crate::secrets::path;
 use crate::store::objects::files_below;
 
@@ -213,9 +212,6 @@ pub fn archive_goes_back(life: &mut Life<'_>) -> Done {
 
 /// One bit of a sealed value flips, and no good copy exists. The operator accepts the loss, and erasures get done again.
 pub fn flip_bit(life: &mut Life<'_>) -> Done {
-    if life.segment_bytes != SMALL_SEGMENT_BYTES {
-        return Ok(());
-    }
     let (n, number) = (life.any_running(), life.fresh());
     // In a compressed file, the bit would take the leaves of a whole block with it.
     while life.nodes[n].compression.get("pack_files").is_some_and(|compresses| compresses == "true")
@@ -226,7 +222,7 @@ pub fn flip_bit(life: &mut Life<'_>) -> Done {
     let index = life.put_aside(&key, &value)?;
     let person = life.confide()?;
     for _ in 0..4 {
-        life.put(n, SMALL_SEGMENT_BYTES as usize * 7 / 8, "published")?;
+        life.put(n, SEGMENT_BYTES as usize * 7 / 8, "published")?;
     }
     life.stop(&[n])?;
     let mut files = files_below(&life.nodes[n].dir.join("data/log")).into_iter();

@@ -82,8 +82,7 @@ fn trusted(life: &mut Life<'_>, may_say_archive: bool) -> Done<&'static str> {
 
 /// Runs `scribe restore` on a machine until it has made a directory, and follows the hints on the way.
 pub(super) fn fetch(life: &mut Life<'_>, n: usize, mut at: Option<u64>, trust: bool) -> Done<Way> {
-    let (mut said, mut moves) =
-        (String::new(), at.is_some() && life.setup.is_recent && life.one_in(2));
+    let (mut said, mut moves) = (String::new(), at.is_some() && life.one_in(2));
     for _ in 0..HINTS_MAX {
         let mut line = format!("restore {} {DIRECTORIES}", life.store.url());
         line.extend(at.map(|at| format!(" --at {at}")));
@@ -217,7 +216,6 @@ pub fn go_on(life: &mut Life<'_>, n: usize, mut way: Way) -> Done {
 
 /// Revocations after the `kept` entries must hold again if they are below `lasting_below`, and so must the closing.
 fn continue_access(life: &mut Life<'_>, n: usize, kept: u64, lasting_below: u64) -> Done {
-    let lasting_below = if life.nodes[n].program == life.setup.program { lasting_below } else { 0 };
     let read = |life: &mut Life<'_>| Ok(life.nodes[n].get("/v1/access").json());
     if let Some(at) = life.closed_at.filter(|at| *at > kept) {
         let rules = life.until("the access rules are read", read)?;

@@ -117,13 +117,11 @@ pub fn import_damaged(life: &mut Life<'_>) -> Done {
     fs::write(path, lines.join("\n") + "\n")?;
     let n = life.new_node()?;
     life.nodes[n].settings.clear();
-    let segment_bytes = life.segment_bytes;
     if life.create(n, |life| life.run(n, IMPORT))?.ok {
         life.note(Err(
             Rule::Honest.breach(format!("`import` ends with 0 for an export {damage}"), "")
         ));
     }
-    life.segment_bytes = segment_bytes;
     life.nodes[n].destroy(Role::Aside);
     Ok(())
 }
