@@ -4,5 +4,6 @@ pub(super) mod catalog;
 pub(super) mod compare;
 pub(super) mod edits;
 mod handmade;
-pub(super) mod samples;
+pub(super) mod identity;
+mod samples;
 pub(super) mod walk;
