@@ -5,6 +5,7 @@ use std::fs;
 use crate::cli_erase::{json, list_results, run, says};
 use crate::cli_node::Served;
 use crate::erasure_support::files_with;
+use crate::processes::eventually_by_command;
 
 fn with_keys(keys: &[&str]) -> Served {
     let node = Served::start();
@@ -122,9 +123,10 @@ fn damaged_value_holds_an_erasure_up_until_its_loss_is_accepted() {
     let node = Served::start_with(home, ".", &["serve", "--http-addr", "127.0.0.1:0"]);
     run(&node, 0, "erase c/1 --yes");
     let hint = format!("--index {lost} --ground lost");
-    tokio::runtime::Runtime::new().unwrap().block_on(crate::test_ledger::wait_until(|| {
-        run(&node, 0, "erasure status").contains(&hint)
-    }));
+    let has_hint = async || run(&node, 0, "erasure status").contains(&hint);
+    tokio::runtime::Runtime::new()
+        .unwrap()
+        .block_on(eventually_by_command("the status has a hint", has_hint));
     says(&node, 0, &format!("erase old {hint} --no-delete --yes --wait 5m"), "done at");
     assert!(files_with(&node.path("scribe-data"), &[b"SECRET".into()]).is_empty());
     let home = node.stop();

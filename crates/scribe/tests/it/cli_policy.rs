@@ -6,7 +6,7 @@ use scribe_client::{Client, Wait};
 use scribe_proof::policy::Policy;
 use scribe_proof::{Checkpoint, Hash, SignedCheckpoint, SigningKey, TreeSize};
 
-use crate::processes::{Processes, patient};
+use crate::processes::{Processes, eventually_by_command, patient};
 use crate::test_cluster::eventually;
 
 struct Auditor<'a> {
@@ -158,7 +158,7 @@ async fn policy_update_accepts_only_what_the_owner_has_signed() {
 
     let (_, _, advice) = cluster.run(&["cluster", "remove", "3", "--server", &auditor.url]);
     assert!(advice.contains("`scribe policy sign"), "{advice}");
-    eventually("the owner signs", async || sign().1.contains("- node 3 ")).await;
+    eventually_by_command("the owner signs", async || sign().1.contains("- node 3 ")).await;
     let (code, said) = auditor.update("new", "fewer", &["--yes"]);
     assert!(code == 0 && said.contains("- witness node-3 "), "{said}");
 }

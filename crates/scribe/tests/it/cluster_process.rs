@@ -16,7 +16,8 @@ use scribe_scale::scaled;
 
 use crate::process_load::{Load, Record};
 use crate::processes::{
-    Processes, command, distribution, impatient, metrics, number, ok, patient, signal, timed,
+    Processes, command, distribution, eventually_by_command, impatient, metrics, number, ok,
+    patient, signal, timed,
 };
 use crate::test_cluster::eventually;
 
@@ -570,7 +571,7 @@ async fn export_of_a_survivor_fails_if_the_archive_has_more() {
         cluster.node_mut(id).start(&["--archive", &archive]);
     }
     let put = ["put", "payment", "paid", "--wait=archived", "--server", &cluster.node(1).url()];
-    eventually("a write is archived", async || cluster.run(&put).0 == 0).await;
+    eventually_by_command("a write is archived", async || cluster.run(&put).0 == 0).await;
     [1, 2].into_iter().for_each(|id| cluster.node_mut(id).kill());
     let mut other = Processes::start().await;
     let keys = other.node(1).key_dir().display().to_string();
@@ -625,7 +626,7 @@ async fn killed_leader_is_replaced_before_its_lease_has_ended() {
         cluster.node_mut(leader).kill();
         let survivor = cluster.node(cluster.all_but(leader)[0]).url();
         let put = ["put", "key", "value", "--server", &survivor];
-        eventually("a write succeeds", async || cluster.run(&put).0 == 0).await;
+        eventually_by_command("a write succeeds", async || cluster.run(&put).0 == 0).await;
         cluster.node_mut(leader).start(&slow);
         cluster.all_ready().await;
     }
@@ -640,14 +641,14 @@ async fn rolled_back_member_elects_no_one_and_gets_no_entries() {
     cluster.node_mut(1).start(&[]);
     cluster.all_ready().await;
     let url = cluster.node(3).url();
-    eventually("node 3 sees a later cosignature of node 1", async || {
+    eventually_by_command("node 3 sees a later cosignature of node 1", async || {
         cluster.run(&["put", "order", "placed", "--wait=published", "--server", &url]).0 == 0
             && cluster.ok(&["checkpoint", "--server", &url]).contains("/node/1 ")
     })
     .await;
     cluster.node_mut(3).terminate().await;
     let put = ["put", "payment", "paid", "--wait=published", "--server", &cluster.node(1).url()];
-    eventually("nodes 1 and 2 take a write", async || cluster.run(&put).0 == 0).await;
+    eventually_by_command("nodes 1 and 2 take a write", async || cluster.run(&put).0 == 0).await;
     // A node that is killed forgets the floors of its last second.
     cluster.node_mut(2).terminate().await;
     cluster.node_mut(1).kill();
@@ -657,12 +658,16 @@ async fn rolled_back_member_elects_no_one_and_gets_no_entries() {
     }
     [1, 3].into_iter().for_each(|id| cluster.node_mut(id).start(&[]));
     let status = || cluster.run(&["cluster", "status", "--server", &url]);
-    eventually("status names the older copy", async || status().2.contains("an older copy")).await;
+    eventually_by_command("status names the older copy", async || {
+        status().2.contains("an older copy")
+    })
+    .await;
     let (code, _, said) = cluster.run(&["put", "other", "value", "--server", &url]);
     assert_eq!(code, 2, "{said}");
     cluster.node_mut(2).start(&[]);
     let get = ["get", "payment", "--server", &url];
-    eventually("the write is there", async || cluster.run(&get).1.trim() == "paid").await;
+    eventually_by_command("the write is there", async || cluster.run(&get).1.trim() == "paid")
+        .await;
     cluster.ok(&["put", "later", "value", "--server", &url]);
     let (_, table, said) = cluster.run(&["cluster", "status", "--server", &url]);
     assert!(
@@ -672,5 +677,5 @@ async fn rolled_back_member_elects_no_one_and_gets_no_entries() {
     // Node 2 has the longer log, so it leads. Without it, two of three voters still answer.
     cluster.node_mut(2).kill();
     let status = || cluster.run(&["cluster", "status", "--server", &url]).0;
-    eventually("status says that nothing can be written", async || status() == 2).await;
+    eventually_by_command("status says that nothing can be written", async || status() == 2).await;
 }

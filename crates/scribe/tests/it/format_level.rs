@@ -22,7 +22,7 @@ use scribe_store::archive::Bucket;
 use scribe_store::archive::progress::ArchiveOptions;
 use scribe_store::world::World;
 
-use crate::processes::{command, ok, outcome};
+use crate::processes::{command, eventually_by_command, ok, outcome};
 use crate::support::TestServer;
 use crate::test_cluster::{TestCluster, eventually, free_address};
 use crate::test_ledger::{
@@ -128,7 +128,7 @@ async fn level_rises_only_when_every_member_knows_it() {
         env!("CARGO_PKG_VERSION"),
         FormatLevel::KNOWN
     );
-    eventually("the status shows level and versions", async || {
+    eventually_by_command("the status shows level and versions", async || {
         outcome(&mut command(Path::new("."), &status)).1.ends_with(&expected)
     })
     .await;

@@ -19,7 +19,7 @@ use tokio::task::spawn_blocking;
 
 use crate::archive_support::{archive, in_directory, url_of};
 use crate::files::{copy_dir, files, restore_snapshot, take_snapshot};
-use crate::processes::{Processes, command, ok, outcome};
+use crate::processes::{Processes, command, eventually_by_command, ok, outcome};
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, options, publish, put, start_again};
 use crate::test_witness::{ForkingLog, TestWitness};
@@ -486,7 +486,7 @@ async fn killed_member_keeps_its_signed_entries_against_a_divergent_leader() {
     let (data, keys) = (cluster.node(copy).data_dir(), cluster.node(copy).key_dir());
     let write = async |cluster: &Processes, id, key| {
         let put = ["put", key, "value", "--wait=published", "--server", &cluster.node(id).url()];
-        eventually("a write is published", async || cluster.run(&put).0 == 0).await;
+        eventually_by_command("a write is published", async || cluster.run(&put).0 == 0).await;
     };
     cluster.same_everywhere().await;
     cluster.node_mut(copy).terminate().await;

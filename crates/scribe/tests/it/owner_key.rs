@@ -11,7 +11,8 @@ use scribe_rig::Server;
 
 use crate::files::copy_dir;
 use crate::processes::{
-    NodeProcess, Processes, command, impatient, lasting_address, ok, outcome, ready,
+    NodeProcess, Processes, command, eventually_by_command, impatient, lasting_address, ok,
+    outcome, ready,
 };
 use crate::test_cluster::eventually;
 
@@ -119,7 +120,7 @@ async fn replace(cluster: &mut Processes, user: &User<'_>, old: u64) {
     cluster.nodes.insert(id, node);
     cluster.all_ready().await;
     let line = format!("cluster replace {old} --by {id}");
-    eventually("the learner has caught up", async || user.run(&line).0 == 0).await;
+    eventually_by_command("the learner has caught up", async || user.run(&line).0 == 0).await;
     cluster.nodes.remove(&old);
 }
 
@@ -142,7 +143,7 @@ async fn first_vkey_and_policy_outlast_every_machine_and_key_of_a_cluster() {
         })
         .await;
         user.ok("put log/unlisted {} --vkey vkey --pin vkey.pin");
-        eventually("the new voter has announced its key", async || {
+        eventually_by_command("the new voter has announced its key", async || {
             user.run("cluster status").2.contains("the owner's list lacks")
         })
         .await;
@@ -226,7 +227,10 @@ async fn after_a_total_loss_verifiers_go_on_from_what_was_archived() {
 
     node.start(&flags);
     ready(&user.url).await;
-    eventually("the witness cosigns", async || user.run("checkpoint --policy policy").0 == 0).await;
+    eventually_by_command("the witness cosigns", async || {
+        user.run("checkpoint --policy policy").0 == 0
+    })
+    .await;
     user.writes_and_verifies("kept");
     user.ok("get log/kept --included --vkey vkey --pin vkey.pin");
     user.ok(&monitor);

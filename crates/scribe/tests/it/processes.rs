@@ -17,6 +17,7 @@ use scribe_proof::hash::sha256;
 use scribe_proof::leaf::SystemKind;
 pub use scribe_rig::lasting_address;
 use scribe_rig::{Server, Signal};
+use scribe_scale::scaled;
 use tempfile::TempDir;
 
 use crate::files::segment_files;
@@ -38,9 +39,12 @@ pub fn number(variable: &str, default: usize) -> usize {
 }
 
 /// A command of the binary in this directory, without the `SCRIBE_*` variables of the caller.
+///
+/// In a short run, a ledger that it creates has small segments, because each restart, audit and copy reads their blank ends.
 pub fn command(dir: &Path, arguments: &[&str]) -> Command {
     let mut command = scribe_rig::command(binary());
     command.args(arguments).current_dir(dir);
+    command.envs(scaled(Some(("SCRIBE_TEST_SEGMENT_BYTES", "4MiB")), None));
     command
 }
 
@@ -56,6 +60,15 @@ pub fn ok(command: &mut Command) -> String {
     let (code, stdout, stderr) = outcome(command);
     assert_eq!(code, 0, "{command:?}: {stdout}{stderr}");
     stdout
+}
+
+/// As [`eventually`], for a condition that runs a command. Starting one costs too much to repeat it without a longer pause.
+pub async fn eventually_by_command(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    let deadline = Instant::now() + PATIENCE;
+    while !holds().await {
+        assert!(Instant::now() < deadline, "never: {what}");
+        tokio::time::sleep(Duration::from_millis(300)).await;
+    }
 }
 
 /// Sends one GET without our own client: status and body.

@@ -8,7 +8,9 @@ use scribe_client::Client;
 use tempfile::TempDir;
 
 use crate::files::copy_dir;
-use crate::processes::{NodeProcess, Processes, command, ok, outcome, patient, ready};
+use crate::processes::{
+    NodeProcess, Processes, command, eventually_by_command, ok, outcome, patient, ready,
+};
 use crate::test_cluster::eventually;
 use crate::test_witness::ForkingLog;
 
@@ -275,7 +277,7 @@ async fn member_without_last_signed_admits_no_node() {
     cluster.node_mut(id).start(&["--member"]);
     let url = cluster.node(id).url();
     let token = ["cluster", "token", "--server", &url];
-    eventually("the member says why it creates no token", async || {
+    eventually_by_command("the member says why it creates no token", async || {
         let (code, _, said) = cluster.run(&token);
         assert_ne!(code, 0);
         said.contains("--trust-checkpoint")

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 
 use scribe_rig::Server;
 
-use crate::processes::{NodeProcess, command, lasting_address, ok, ready};
+use crate::processes::{NodeProcess, command, eventually_by_command, lasting_address, ok, ready};
 use crate::test_cluster::eventually;
 use crate::test_witness::ForkingLog;
 
@@ -46,7 +46,7 @@ async fn flood_of_401s_is_counted_and_hides_no_403_or_5xx() {
     std::fs::remove_file(node.key_dir().join("last-signed")).unwrap();
     node.start(&["--log-format", "json"]);
     let socket = ["access", "list", "--key-dir", "keys"];
-    eventually("the node knows its rules", async || {
+    eventually_by_command("the node knows its rules", async || {
         command(home.path(), &socket).output().unwrap().status.success()
     })
     .await;
@@ -93,7 +93,7 @@ fn witness_logs_a_checkpoint_that_no_trusted_key_has_signed() {
     witness.start_as_typed(&mut command(home.path(), &arguments)).unwrap();
     while TcpStream::connect(&address).is_err() {
         assert!(witness.ended().is_none(), "{}", witness.said());
-        std::thread::yield_now();
+        std::thread::sleep(std::time::Duration::from_millis(5));
     }
     assert_eq!(send(&address, "POST /add-checkpoint", "", &other.request(0, 5, 0)), 403);
     let said = witness.wait_for("status=403").unwrap();

@@ -8,15 +8,18 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
+use std::time::Duration;
 
 use rand::RngExt as _;
 use scribe_proof::note::Signature;
 use scribe_proof::{VerifierKey, cosignature};
+use scribe_scale::scaled;
 
 use crate::processes::{command, lasting_address, number, outcome, signal};
 use crate::test_witness::ForkingLog;
 
 const ORIGIN: &str = "example.com/log";
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 struct Process {
     child: Child,
@@ -117,7 +120,7 @@ fn witness_refuses_a_second_process_and_a_lost_state() {
 /// start may forget one.
 #[test]
 fn killed_witness_cosigns_one_history_only() {
-    let rounds = number("SCRIBE_WITNESS_KILLS", 12);
+    let rounds = number("SCRIBE_WITNESS_KILLS", scaled(5, 12));
     let dir = tempfile::tempdir().unwrap();
     let address = lasting_address();
     let done = Arc::new(AtomicBool::new(false));
@@ -151,7 +154,7 @@ fn killed_witness_cosigns_one_history_only() {
                         Some((422, _)) => {}
                         Some(other) => panic!("{other:?}"),
                         // Killed, or not started yet.
-                        None => thread::yield_now(),
+                        None => thread::sleep(POLL_INTERVAL),
                     }
                 }
                 cosigned
@@ -175,14 +178,14 @@ fn killed_witness_cosigns_one_history_only() {
                     break;
                 }
                 Some(other) => panic!("{other:?}"),
-                None => thread::yield_now(),
+                None => thread::sleep(POLL_INTERVAL),
             }
         }
         // Kill the witness soon after its next cosignature.
         let target =
             answered.load(Ordering::SeqCst).max(floor) + 1 + u64::try_from(round % 5).unwrap();
         while answered.load(Ordering::SeqCst) < target {
-            thread::yield_now();
+            thread::sleep(POLL_INTERVAL);
         }
         process.kill();
     }
