@@ -18,6 +18,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use scribe_client::wire::{EntryView, Kind};
 use scribe_client::{Client, Error, ErrorCode};
 use scribe_oracle::history::{self, Action, Condition, Ledger, Operation, Outcome, Version};
+use scribe_scale::scaled;
 use tempfile::TempDir;
 
 use crate::member::{self, Member, same_everywhere};
@@ -28,16 +29,12 @@ use crate::test_cluster::eventually;
 const NODES: u64 = 3;
 const CLIENTS_PER_NODE: u64 = 2;
 const KEYS: usize = 6;
-/// A client's pause between two operations: the machine also runs three nodes.
-const PAUSE: Duration = Duration::from_millis(10);
 /// Limit for the first answer of a majority, after a fault and after its end. Elections take 1.5 to 3 s.
 const SERVED_WITHIN: Duration = Duration::from_secs(10);
 /// Limit for a refusal without a majority. The node's own deadline is 10 s.
 const REFUSED_WITHIN: Duration = Duration::from_secs(15);
 /// Limit for a stale read.
 const STALE_WITHIN: Duration = Duration::from_secs(2);
-/// Operations that the majority must serve before a fault ends.
-const SERVED_MIN: usize = 200;
 /// Limit for equal ledgers at the end.
 const PATIENCE: Duration = Duration::from_secs(60);
 const LOSS_LASTS: Duration = Duration::from_secs(20);
@@ -245,7 +242,7 @@ impl Run {
         for node in &majority {
             eventually("the majority still serves", async || {
                 let served = |record: &Record| record.node == *node && record.is_served();
-                self.recorder.count(resumed, served) >= SERVED_MIN
+                self.recorder.count(resumed, served) >= served_min()
             })
             .await;
         }
@@ -421,6 +418,11 @@ impl Run {
     }
 }
 
+/// Operations that the majority must serve before a fault ends.
+fn served_min() -> usize {
+    scaled(40, 200)
+}
+
 fn key(number: usize) -> String {
     format!("key {number}")
 }
@@ -450,7 +452,8 @@ impl Worker {
                 (55..75, Some(index)) => self.put(number, Condition::Index(index)).await,
                 _ => self.put(number, Condition::None).await,
             }
-            tokio::time::sleep(PAUSE).await;
+            // The machine also runs three nodes.
+            tokio::time::sleep(Duration::from_millis(scaled(150, 10))).await;
         }
     }
 
@@ -620,7 +623,7 @@ fn cluster_serves_while_one_packet_of_five_is_lost() {
         let served = |record: &Record| record.is_served();
         eventually("enough is served with losses", async || {
             let lasted = Duration::from_nanos(run.recorder.now() - at);
-            lasted > LOSS_LASTS && run.recorder.count(at, served) >= SERVED_MIN
+            lasted > LOSS_LASTS && run.recorder.count(at, served) >= served_min()
         })
         .await;
         let healed = run.heal();

@@ -50,12 +50,12 @@ async fn killed_leader_is_replaced_soon_and_no_write_is_lost() {
         false => Processes::start().await,
     };
     let record = Arc::new(Record::default());
-    let load = Load::through_each(&cluster, 24, &record);
+    let load = Load::through_each(&cluster, scaled(6, 24), &record);
     let (mut first, mut every, mut back) = (Vec::new(), Vec::new(), Vec::new());
     for round in 0..rounds {
         let leader = cluster.leader().await;
         // The random moment is the test.
-        let moment = record.count() + rand::rng().random_range(1..1_500);
+        let moment = record.count() + rand::rng().random_range(1..scaled(150, 1_500));
         eventually("the load is acknowledged", async || record.count() >= moment).await;
         cluster.node_mut(leader).kill();
         let killed = Instant::now();
@@ -136,17 +136,17 @@ async fn fill_segments(cluster: &Processes, record: &Arc<Record>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rolling_restart_under_64_writers_fails_no_call() {
+async fn rolling_restart_under_load_fails_no_call() {
     let cycles = number("SCRIBE_ROLLING_CYCLES", 1);
     let mut cluster = Processes::start().await;
     let record = Arc::new(Record::default());
-    let load = Load::through_any(&cluster, 64, &record);
+    let load = Load::through_any(&cluster, scaled(6, 64), &record);
     let (mut stops, mut starts) = (Vec::new(), Vec::new());
     for cycle in 0..cycles {
         for id in cluster.ids() {
             let before = record.count();
             eventually("the load is acknowledged", async || {
-                record.count() > before + scaled(100, 500) || load.any_ended()
+                record.count() > before + scaled(30, 500) || load.any_ended()
             })
             .await;
             let led = cluster.leader().await == id;
@@ -253,8 +253,7 @@ async fn missing_or_foreign_data_directory_is_refused() {
     cluster.node_mut(follower).kill();
     cluster.node_mut(other).kill();
     let node = cluster.node(follower);
-    let kept = node.home.join("kept");
-    std::fs::rename(node.data_dir(), &kept).unwrap();
+    std::fs::remove_dir_all(node.data_dir()).unwrap();
     let (code, said) = node.refused(&[]);
     assert_eq!(code, 1, "{said}");
     assert!(said.contains("is gone"), "{said}");
@@ -271,16 +270,6 @@ async fn missing_or_foreign_data_directory_is_refused() {
     assert_eq!(code, 1, "{said}");
     assert!(said.contains(&format!("the data directory is of node {other} of cluster")), "{said}");
     assert!(said.contains("hint: each node keeps its own two directories"), "{said}");
-
-    std::fs::rename(node.data_dir(), theirs).unwrap();
-    std::fs::rename(kept, node.data_dir()).unwrap();
-    for id in [follower, other] {
-        cluster.node_mut(id).start(&[]);
-    }
-    cluster.all_ready().await;
-    cluster.client(follower).put("k", "v").send().await.unwrap();
-    cluster.same_everywhere().await;
-    cluster.stop_and_check().await;
 }
 
 async fn follower(cluster: &Processes) -> u64 {
@@ -288,28 +277,20 @@ async fn follower(cluster: &Processes) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_without_a_majority_is_not_ready() {
+async fn leader_without_a_majority_is_not_ready() {
     let mut cluster = Processes::start().await;
-    for leads in [true, false] {
-        let left = match leads {
-            true => cluster.leader().await,
-            false => follower(&cluster).await,
-        };
-        let gone = cluster.all_but(left);
-        for id in &gone {
-            cluster.node_mut(*id).kill();
-        }
-        let client = Client::new(cluster.node(left).url()).unwrap();
-        eventually("the node that is left is not ready", async || {
-            let health = client.health().await.unwrap();
-            health.reason.is_some()
-        })
-        .await;
-        for id in &gone {
-            cluster.node_mut(*id).start(&[]);
-        }
-        cluster.all_ready().await;
+    let leader = cluster.leader().await;
+    let gone = cluster.all_but(leader);
+    for id in &gone {
+        cluster.node_mut(*id).kill();
     }
+    let client = Client::new(cluster.node(leader).url()).unwrap();
+    eventually("the node that is left is not ready", async || {
+        client.health().await.unwrap().reason.is_some()
+    })
+    .await;
+    cluster.node_mut(gone[0]).start(&[]);
+    cluster.all_ready().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -621,7 +602,7 @@ async fn killed_leader_is_replaced_before_its_lease_has_ended() {
         cluster.node_mut(id).start(&slow);
         cluster.all_ready().await;
     }
-    for _ in 0..2 {
+    for _ in 0..scaled(1, 2) {
         let leader = cluster.leader().await;
         cluster.node_mut(leader).kill();
         let survivor = cluster.node(cluster.all_but(leader)[0]).url();

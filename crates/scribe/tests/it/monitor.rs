@@ -16,6 +16,7 @@ use scribe_proof::{
     Checkpoint, Leaf, LeafIndex, LeafKind, Receipt, SignedCheckpoint, SigningKey, TreeSize,
     VerifierKey, leaf_hash,
 };
+use scribe_scale::scaled;
 use tempfile::TempDir;
 
 use crate::cli_export_tiles::StaticServer;
@@ -138,8 +139,9 @@ async fn healthy_cluster_raises_no_alert() {
     let state = tempfile::tempdir().unwrap();
     let mut watching = monitor(&urls, &policy, state.path(), true);
     let mut accepted = 0;
-    for round in 0..12 {
-        if round == 6 {
+    let rounds = scaled(4, 12);
+    for round in 0..rounds {
+        if round == rounds / 2 {
             watching = monitor(&urls, &policy, state.path(), true);
         }
         let size = grow(cluster.node(leader), &format!("round {round}"), 40).await;
@@ -152,7 +154,7 @@ async fn healthy_cluster_raises_no_alert() {
         let largest = watching.accepted().unwrap().checkpoint().size;
         assert!(largest >= TreeSize::new(size), "{largest} {size}");
     }
-    assert!(accepted >= 12, "{accepted}");
+    assert!(accepted >= rounds, "{accepted}");
     assert!(evidence(state.path()).is_empty());
 }
 

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use scribe_client::wire::{Appended, HexHash};
 use scribe_client::{Client, Error};
+use scribe_scale::scaled;
 use tokio::task::JoinHandle;
 
 use crate::processes::{Processes, impatient, patient};
@@ -102,6 +103,7 @@ impl Load {
                     if record.put(&own, &name, value.clone()).await.is_err() {
                         record.put(&any, &name, value).await.unwrap();
                     }
+                    pause().await;
                 }
             }
         })
@@ -121,6 +123,7 @@ impl Load {
                     let name = format!("any-{writer}/{n}");
                     let written = record.put(&client, &name, value(n)).await;
                     written.unwrap_or_else(|error| panic!("a call failed: {error}"));
+                    pause().await;
                 }
             }
         })
@@ -145,6 +148,13 @@ impl Load {
         for writer in self.writers {
             writer.await.unwrap();
         }
+    }
+}
+
+/// Without a pause, even a few writers take all the processor time that there is. Only a full run lets them.
+async fn pause() {
+    if scaled(true, false) {
+        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
 }
 

@@ -217,6 +217,11 @@ pub struct Processes {
 impl Processes {
     /// Makes a cluster of three with `scribe cluster init`, starts it, and waits until it is ready.
     pub async fn start() -> Self {
+        Self::start_with(&[]).await
+    }
+
+    /// As [`Self::start`], with more flags for each node.
+    pub async fn start_with(flags: &[&str]) -> Self {
         let mut directory = tempfile::tempdir().unwrap();
         directory.disable_cleanup(true);
         let out = directory.path().join("cluster");
@@ -237,7 +242,7 @@ impl Processes {
         });
         let mut cluster = Self { nodes: nodes.collect(), directory };
         for node in cluster.nodes.values_mut() {
-            node.start(&[]);
+            node.start(flags);
         }
         cluster.all_ready().await;
         let client = cluster.client(1);

@@ -84,14 +84,7 @@ async fn debug_output_shows_no_private_key() {
 /// All messages that carry keys, at the finest log level.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn logs_show_no_private_key() {
-    let mut cluster = Processes::start().await;
-    for id in cluster.ids() {
-        cluster.node_mut(id).terminate().await;
-    }
-    for id in cluster.ids() {
-        cluster.node_mut(id).start(&["--member", "--log", "trace"]);
-    }
-    cluster.all_ready().await;
+    let cluster = Processes::start_with(&["--member", "--log", "trace"]).await;
     let client = Client::builder_for(cluster.urls_from(0)).retry(patient()).build().unwrap();
     let token = cluster.ok(&["cluster", "token", "--server", &cluster.node(1).url()]);
     client.rotate_ledger_key().await.unwrap();
