@@ -14,6 +14,7 @@ use scribe_client::wire::bytes::{from_base64, to_base64};
 use scribe_node::node::{Condition, Node};
 use scribe_proof::tree::MemoryTree;
 use scribe_proof::{Leaf, LeafIndex, Prev, Question, SignedCheckpoint, TreeSize, leaf_hash};
+use scribe_scale::scaled;
 
 use crate::audit_support::Kept;
 use crate::files::copy_dir;
@@ -112,7 +113,7 @@ async fn live_node_passes_audit_during_writes() {
     ledger.node.append(delete("first/3")).await.unwrap();
     let writing = ledger.node.clone();
     let writer = tokio::spawn(async move {
-        for round in 0..20 {
+        for round in 0..scaled(8, 20) {
             grow(&writing, &format!("round {round}"), 150).await;
         }
     });
@@ -387,6 +388,7 @@ async fn audit_finds_an_entry_with_a_false_previous_version() {
     ]
     .into_iter()
     .enumerate()
+    .step_by(scaled(2, 1))
     {
         let index = lie.map_or(usize::MAX, |index| index.get() as usize);
         let change = |leaf: Leaf<'_>| Leaf { prev, ..leaf }.encode().unwrap();

@@ -10,6 +10,7 @@ use scribe_node::node::{ErasureOrder, Feature, Node, Order, Writer};
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::leaf::SystemKind;
 use scribe_proof::{Leaf, LeafIndex, LeafKind, Prev, TreeSize};
+use scribe_scale::variants;
 use scribe_store::ledger::erasures::Erasures;
 use scribe_store::ledger::filter::Filter;
 use scribe_store::ledger::opening::ImportedEntry;
@@ -267,7 +268,7 @@ async fn digest_of_zeros_needs_an_erasure_that_explains_it() {
 async fn erasure_that_broke_a_rule_fails_the_audit() {
     const HOUR: u64 = 3_600_000;
     let gone = || Keys::prefix(b"gone/");
-    for (case, broken) in [
+    let cases = [
         ("held", Some("hold")),
         ("held while young", Some("hold")),
         ("old enough", None),
@@ -275,7 +276,8 @@ async fn erasure_that_broke_a_rule_fails_the_audit() {
         ("in time", None),
         ("nobody", Some("no principal")),
         ("retention too soon", Some("breaks a rule")),
-    ] {
+    ];
+    for (step, (case, broken)) in (0..).zip(cases) {
         let mut ledger = TestLedger::start().await;
         fill(&ledger.node, 20).await;
         ledger.options.importing = true;
@@ -311,9 +313,15 @@ async fn erasure_that_broke_a_rule_fails_the_audit() {
             leaves.into_iter().map(|leaf| ImportedEntry { leaf: leaf.into(), private: None });
         node.components().writing.import(entries.collect()).await.unwrap();
         node.shutdown().await;
-        // Leaves alone show it.
-        run(home, 0, &["export", "--tiles", "tiles", "--data-dir", "data", "--key-dir", "keys"]);
-        for what in ["data", "tiles"] {
+        for what in variants(step, ["data", "tiles"]) {
+            if what == "tiles" {
+                // Leaves alone show it.
+                run(
+                    home,
+                    0,
+                    &["export", "--tiles", "tiles", "--data-dir", "data", "--key-dir", "keys"],
+                );
+            }
             match broken {
                 Some(reason) => {
                     let index = size.get() + before.len() as u64;

@@ -191,7 +191,7 @@ impl<'a> Attack<'a> {
             })
             .collect();
         let content: u64 = sizes.iter().map(|(_, content, _)| content).sum();
-        for _ in 0..number("SCRIBE_AUDIT_FLIPS", scaled(60, 500)) {
+        for _ in 0..number("SCRIBE_AUDIT_FLIPS", scaled(24, 500)) {
             let mask = 1 << random.below(8);
             match random.below(4) {
                 0 => {

@@ -12,6 +12,7 @@ use scribe_proof::{
     Checkpoint, Leaf, LeafIndex, MemoryTree, Opening, Receipt, Search, SearchAnswer,
     SignedCheckpoint, SigningKey, inclusion, leaf_hash, search,
 };
+use scribe_scale::{scaled, variants};
 
 use crate::access_support::{admit, named};
 use crate::audit::{grow, with_other_leaf};
@@ -81,9 +82,10 @@ async fn honest_index_states_and_evidence_hold_in_every_source() {
     grow(&ledger.node, "later", 1).await;
     run(place, &format!("export --tiles values --values --server {url}"), 0);
     run(place, &format!("export --tiles leaves --server {url}"), 0);
-    let with_values = |source: &str| {
+    // A short run shares the files among the sources.
+    let with_values = |source: &str, share: &[&str]| {
         says(place, &format!("audit {source} --policy policy"), 0, "2 index states computed again");
-        for file in ["all", "current", "list", "history"] {
+        for file in scaled(share, &["all", "current", "list", "history"]) {
             says(
                 place,
                 &format!("audit {source} --policy policy --evidence {file}"),
@@ -108,15 +110,15 @@ async fn honest_index_states_and_evidence_hold_in_every_source() {
         says(place, &format!("audit {source} --policy policy --evidence all"), 1, "--read-all");
         run(place, &format!("audit {source} --policy policy --evidence list"), 0);
     };
-    with_values(&url);
-    with_values("values");
+    with_values(&url, &["current", "history"]);
+    with_values("values", &["list"]);
     without_values("leaves");
     let (_, token) = admit(&ledger.node, 1, Principal { audit: true, ..named("auditor") }).await;
     fs::write(place.join("token"), token.reveal()).unwrap();
     without_values(&format!("{url} --token-file token"));
     drop(server);
     ledger.node.shutdown().await;
-    with_values("data");
+    with_values("data", &["all"]);
 
     says(place, "audit data --evidence all", 1, "--policy");
     let file = fs::read_to_string(place.join("all")).unwrap();
@@ -246,15 +248,22 @@ async fn a_state_that_hides_an_event_verifies_and_fails_the_audit() {
             };
             says(place, &format!("audit {source} --evidence evidence {trust}"), 3, &words);
         };
-        is_caught("data");
+        let sources = Vec::from_iter(variants(number as u64, ["data", "node", "tiles"]));
+        if sources.contains(&"data") {
+            is_caught("data");
+        }
         let node = start_again(&options(place)).await;
         let server = TestServer::over(&node).await;
         let url = format!("http://{}", server.addr);
         grow(&node, "later", 1).await;
-        run(place, &format!("export --tiles values --values --server {url}"), 0);
+        if sources.contains(&"node") {
+            is_caught(&url);
+        }
+        if sources.contains(&"tiles") {
+            run(place, &format!("export --tiles values --values --server {url}"), 0);
+            is_caught("values");
+        }
         run(place, &format!("export --tiles leaves --server {url}"), 0);
-        is_caught(&url);
-        is_caught("values");
         run(place, "audit leaves", by_counting);
         drop(server);
         node.shutdown().await;

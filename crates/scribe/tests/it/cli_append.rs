@@ -13,18 +13,25 @@ use crate::test_cluster::eventually;
 
 /// All values of a key, oldest first.
 pub fn stored(url: &str, key: &str) -> Vec<String> {
-    let (mut values, mut from) = (Vec::new(), 0);
+    let [values] = stored_under(url, [key]);
+    values
+}
+
+/// As [`stored`] for several keys, in one pass over the ledger.
+fn stored_under<const N: usize>(url: &str, keys: [&str; N]) -> [Vec<String>; N] {
+    let (mut values, mut from) = (keys.map(|_| Vec::new()), 0);
     loop {
-        let target = format!("/v1/entries?limit=1000&from={from}");
-        let (_, page) = get(url.trim_start_matches("http://"), &target);
+        let (_, page) = get(url, &format!("/v1/entries?limit=1000&from={from}"));
         let page: Value = serde_json::from_slice(&page).unwrap();
         let entries = page["entries"].as_array().unwrap();
         if entries.is_empty() {
             return values;
         }
         from += entries.len();
-        let own = entries.iter().filter(|entry| entry["key"] == key);
-        values.extend(own.map(|entry| entry["value"].as_str().unwrap().to_owned()));
+        for (key, values) in keys.iter().zip(&mut values) {
+            let own = entries.iter().filter(|entry| entry["key"] == *key);
+            values.extend(own.map(|entry| entry["value"].as_str().unwrap().to_owned()));
+        }
     }
 }
 
@@ -276,5 +283,5 @@ async fn pipe_outlasts_a_late_node_and_a_signal_or_counts_what_it_held() {
     says("stopped", "the first 8500 events of the input are in the ledger").await;
     let codes = [&mut late, &mut stopped, &mut ended].map(|child| child.wait().unwrap().code());
     assert_eq!(codes, [Some(0), Some(2), Some(2)]);
-    assert_eq!(["late", "stopped"].map(|key| stored(&url, key).len()), [8_500; 2]);
+    assert_eq!(stored_under(&url, ["late", "stopped"]).map(|values| values.len()), [8_500; 2]);
 }

@@ -4,6 +4,8 @@ use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Command, Stdio};
 
+use scribe_scale::variants;
+
 use crate::cli_node::Served;
 use crate::processes::{binary, command, ok, signal};
 
@@ -146,11 +148,14 @@ fn file_that_was_saved_otherwise_is_valid_and_a_changed_one_writes_nothing() {
     for at in 0..lines.len() {
         let (mut swapped, next) = (lines.clone(), (at + 1) % lines.len());
         swapped.swap(at, next);
-        changed.extend([
-            [&lines[..at], &lines[at + 1..]].concat().concat(),
-            [&lines[..=at], &lines[at..]].concat().concat(),
-            swapped.concat(),
-        ]);
+        changed.extend(variants(
+            at as u64,
+            [
+                [&lines[..at], &lines[at + 1..]].concat().concat(),
+                [&lines[..=at], &lines[at..]].concat().concat(),
+                swapped.concat(),
+            ],
+        ));
     }
     fs::write(served.path("old.csv"), "old").unwrap();
     for changed in changed {

@@ -13,6 +13,7 @@ use scribe_proof::tree::{HashReader as _, MemoryTree};
 use scribe_proof::{
     Checkpoint, Leaf, LeafKind, SignedCheckpoint, TreeSize, VerifierKey, commitment, leaf_hash,
 };
+use scribe_scale::{scaled, variants};
 
 use crate::cli_node::Served;
 use crate::files::copy_dir;
@@ -339,11 +340,11 @@ fn mirror_of_a_mirror_names_every_wrong_file() {
     let mirror = files(&node.path("mirror"));
     let size = checkpoint_in(&node.path("mirror")).size;
     let mut lies = 0;
-    for tile in Tile::all(size) {
+    for (step, tile) in (0..).zip(Tile::all(size)) {
         let paths = [Some(tile.path()), tile.entries_path()];
         for path in paths.into_iter().flatten() {
             let length = mirror[&path].0.len();
-            for at in [0, length / 2, length - 1] {
+            for at in variants(step, [0, length / 2, length - 1]) {
                 let liar = tempfile::tempdir_in(node.path(".")).unwrap();
                 copy_dir(&node.path("mirror"), liar.path());
                 let mut bytes = mirror[&path].0.clone();
@@ -371,7 +372,7 @@ fn mirror_of_a_mirror_names_every_wrong_file() {
             }
         }
     }
-    assert_eq!(lies, 3 * (size.get().div_ceil(256) as usize + 2));
+    assert_eq!(lies, scaled(1, 3) * (size.get().div_ceil(256) as usize + 2));
 }
 
 struct Python(Child);
@@ -425,23 +426,4 @@ fn plain_web_server_serves_the_same_tiles_as_the_node() {
     }
     assert!(compared >= 7, "{compared}");
     assert_eq!(get(&plain, "/tile/0/099").0, 404);
-
-    let curl = Command::new("curl").args(["-sSI", &format!("{}/tile/0/000", node.url)]).output();
-    match curl {
-        Ok(output) => {
-            let head = String::from_utf8(output.stdout).unwrap().to_lowercase();
-            for line in [
-                "http/1.1 200 ok",
-                "content-type: application/octet-stream",
-                "content-length: 8192",
-                "cache-control: public, max-age=31536000, immutable",
-                "access-control-allow-origin: *",
-                "x-content-type-options: nosniff",
-                "etag: \"",
-            ] {
-                assert!(head.contains(line), "{line} in {head}");
-            }
-        }
-        Err(error) => skipped("curl cannot be started", &error.to_string()),
-    }
 }

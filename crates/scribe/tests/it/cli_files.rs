@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use scribe_scale::variants;
+
 use crate::cli_node::Served;
 use crate::processes::{binary, outcome};
 
@@ -104,15 +106,17 @@ fn an_export_must_be_whole() {
     let (old, new) = (Served::start(), Served::start());
     expect(&old, 0, "", "for key in a b c; do scribe put $key 1; done; scribe export --out whole");
     fs::copy(old.path("whole"), new.path("whole")).unwrap();
-    for damage in [
+    let damages = [
         "head -n -1 whole",
         "grep -v '\"key\":\"b\"' whole",
         "cat whole whole",
         "sed 's/\"value\":\"1/&0/' whole",
-    ] {
-        for way in
-            [" >part; scribe import part", " | scribe import -", " | scribe import - --dry-run"]
-        {
+    ];
+    for (step, damage) in (0..).zip(damages) {
+        for way in variants(
+            step,
+            [" >part; scribe import part", " | scribe import -", " | scribe import - --dry-run"],
+        ) {
             expect(&new, 1, "must be complete", &format!("{damage}{way}"));
         }
     }

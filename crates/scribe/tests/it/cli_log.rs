@@ -3,6 +3,8 @@
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::{Child, ChildStderr, Stdio};
 
+use scribe_scale::scaled;
+
 use crate::processes::{command, get, ok, signal};
 
 /// Starts a node; its process, its URL and its stderr.
@@ -40,8 +42,8 @@ fn node_runs_on_without_a_reader_of_its_log() {
 fn stalled_reader_of_the_log_does_not_block_the_node() {
     let dir = tempfile::tempdir().unwrap();
     let (mut child, address, mut said) = start(dir.path(), "trace");
-    // A pipe holds 64 KiB. Without care, the next line would wait for the reader.
-    for _ in 0..2_000 {
+    // A pipe holds 64 KiB, or about 500 of these lines. Without care, the next line would wait for the reader.
+    for _ in 0..scaled(800, 2_000) {
         assert_eq!(get(&address, "/v1/ledger").0, 200);
     }
     signal(child.id(), "TERM");

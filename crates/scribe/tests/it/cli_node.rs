@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use scribe_rig::Server;
+use scribe_scale::scaled;
 
 use crate::processes::{command, outcome};
 
@@ -151,15 +152,17 @@ fn listed_keys_are_valid_arguments() {
 #[test]
 fn export_and_import_keep_the_root_hash() {
     let node = Served::start();
+    // More keys than one page holds.
+    let (entries, keys) = scaled((1_100, 1_050), (3_000, 2_500));
     let mut lines = String::new();
-    for n in 0..3_000 {
-        lines.push_str(&format!("{:064x}  /usr/file/{}\n", n, n % 2_500));
+    for n in 0..entries {
+        lines.push_str(&format!("{:064x}  /usr/file/{}\n", n, n % keys));
     }
     fs::write(node.path("sums"), lines).unwrap();
     let import = ["import", "sums", "--format", "lines", "--delimiter", "  ", "--key-field", "2"];
     assert_eq!(node.json(&import)["failed"], 0);
     node.ok(&["delete", "/usr/file/7"]);
-    assert_eq!(node.ok(&["list", "--all"]).lines().count(), 2_499);
+    assert_eq!(node.ok(&["list", "--all"]).lines().count(), keys - 1);
     assert_eq!(node.ok(&["history", "/usr/file/3"]).lines().count(), 2);
     let exported = node.json(&["export", "--out", "ledger.ndjson"]);
     let text = fs::read_to_string(node.path("ledger.ndjson")).unwrap();
@@ -171,7 +174,7 @@ fn export_and_import_keep_the_root_hash() {
     let (code, _, stderr) =
         node.run(&["import", "changed.ndjson", "--data-dir", "bad", "--key-dir", "badkeys"]);
     assert_eq!((code, stderr.contains("commitment")), (3, true), "{stderr}");
-    let half: String = text.lines().take(1_500).map(|line| format!("{line}\n")).collect();
+    let half: String = text.lines().take(entries / 2).map(|line| format!("{line}\n")).collect();
     fs::write(node.path("half.ndjson"), half).unwrap();
     let carry = |file: &str| {
         node.run(&[
@@ -189,7 +192,7 @@ fn export_and_import_keep_the_root_hash() {
     assert_eq!((code, stderr.contains("cut off")), (1, true), "{stderr}");
 
     // The first import continues where the last one stopped. The second changes nothing.
-    for skipped in [1_499, exported["tree_size"].as_u64().unwrap()] {
+    for skipped in [entries as u64 / 2 - 1, exported["tree_size"].as_u64().unwrap()] {
         let (code, stdout, stderr) = carry("ledger.ndjson");
         assert_eq!(code, 0, "{stderr}");
         let imported: serde_json::Value = serde_json::from_str(&stdout).unwrap();

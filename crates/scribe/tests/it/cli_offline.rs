@@ -9,6 +9,7 @@ use scribe_proof::{
     Checkpoint, Hash, Leaf, LeafIndex, Metadata, Opening, Receipt, SignedCheckpoint, SigningKey,
     TreeSize, commitment, consistency, inclusion, leaf_hash,
 };
+use scribe_scale::scaled;
 
 use crate::processes::{binary, command, outcome};
 use crate::test_cluster::free_address;
@@ -223,7 +224,7 @@ fn flipped_bit_in_a_receipt_exits_with_3() {
     let place = Place::new();
     let receipt = receipt(&place).into_bytes();
     // Some bytes are enough here: tests of the proof crate flip every bit.
-    for at in (0..receipt.len()).step_by(receipt.len() / 24) {
+    for at in (0..receipt.len()).step_by(receipt.len() / 24 * scaled(4, 1)) {
         let mut flipped = receipt.clone();
         flipped[at] ^= if at % 2 == 0 { 0x01 } else { 0x80 };
         place.write("flipped", &flipped);

@@ -3,6 +3,8 @@
 use std::fs;
 use std::process::{Child, Stdio};
 
+use scribe_scale::scaled;
+
 use crate::cli_append::stored;
 use crate::cli_files::expect;
 use crate::cli_node::Served;
@@ -232,11 +234,12 @@ fn cleaned_file_is_known_under_its_rotated_name_without_its_first_line() {
 #[test]
 fn log_that_is_cleaned_beside_its_original_is_not_sent_again() {
     let node = Served::start();
-    for (name, lines) in [
+    let logs = [
         ("middle", "n 30; echo bob; n 31 300"),
         ("ends", "echo bob; n 300; echo bob"),
         ("small", "n 5; echo bob; n 6 40"),
-    ] {
+    ];
+    for (name, lines) in logs.into_iter().take(scaled(1, 3)) {
         let send = format!("scribe append {name} '{name}*' --source {name} --lines");
         let erase = format!("erase_matches {name} bob");
         step(&node, 0, "erased", &format!("({lines}) | gzip >{name}.1.gz; {send}; {erase}"));

@@ -123,7 +123,7 @@ async fn fill_segments(cluster: &Processes, record: &Arc<Record>) {
         if sealed >= Some(SEALED_MIN) {
             return;
         }
-        let puts = (0..8).map(|n| {
+        let puts = (0..scaled(3, 8)).map(|n| {
             let (record, client) = (Arc::clone(record), client.clone());
             async move {
                 let value = vec![b'x'; 1 << 20];

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use scribe_node::node::FormatLevel;
 use scribe_proof::{Leaf, LeafIndex, LeafKind, Receipt, SignedCheckpoint, SigningKey, leaf_hash};
+use scribe_scale::variants;
 use serde_json::json;
 
 use crate::cli_export_tiles::StaticServer;
@@ -65,7 +66,7 @@ fn later_leaves() -> Vec<Vec<u8>> {
 #[test]
 fn signed_leaf_of_a_later_format_needs_a_newer_version() {
     let vkey = key().verifier_key().to_text();
-    for later in later_leaves() {
+    for (step, later) in (0..).zip(later_leaves()) {
         let home = tempfile::tempdir().unwrap();
         let (home, tiles) = (home.path(), home.path().join("tiles"));
         let url = StaticServer::start(tiles.clone()).url;
@@ -76,13 +77,20 @@ fn signed_leaf_of_a_later_format_needs_a_newer_version() {
 
         leaves.extend([later, put(b"c", 5)]);
         write_tiles(&tiles, &leaves, &key());
-        needs_newer(home, &["audit", "tiles", "--vkey", &vkey]);
-        needs_newer(home, &["audit", &url, "--vkey", &vkey]);
-        // Twice: the state stays where a newer version must go on.
-        needs_newer(home, &monitor);
-        needs_newer(home, &monitor);
-        // Checkpoints are the same in every format.
-        ok(&mut command(home, &["monitor", &url, "--vkey", &vkey, "--state", "other", "--once"]));
+        for reader in variants(step, ["tiles", &url, "monitor"]) {
+            if reader != "monitor" {
+                needs_newer(home, &["audit", reader, "--vkey", &vkey]);
+                continue;
+            }
+            // Twice: the state stays where a newer version must go on.
+            needs_newer(home, &monitor);
+            needs_newer(home, &monitor);
+            // Checkpoints are the same in every format.
+            ok(&mut command(
+                home,
+                &["monitor", &url, "--vkey", &vkey, "--state", "other", "--once"],
+            ));
+        }
     }
 }
 

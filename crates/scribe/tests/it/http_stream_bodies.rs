@@ -1,6 +1,7 @@
 //! The route and the command read faults, envelopes and zstd alike: no event is lost in silence.
 
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
+use scribe_scale::variants;
 use scribe_store::limits::MIB;
 
 use crate::processes::command;
@@ -37,12 +38,13 @@ async fn one_bad_event_hides_no_other() {
         br#"{"a":"open}"#,
         br#"{"a":1}}"#,
     ];
-    for (start, between, end) in [
+    let lists = [
         ("[", ",", "]"),
         ("[\n ", ",\n ", ",\n]\n"),
         (r#"{"kind":"EventList","items":["#, ",", "]}"),
-    ] {
-        for bad in faults {
+    ];
+    for (step, bad) in (0..).zip(faults) {
+        for (start, between, end) in variants(step, lists) {
             let events = [good, bad, good, good].join(between.as_bytes());
             let body = [start.as_bytes(), &events, end.as_bytes()].concat();
             for (events, said) in both(&server, &body, None).await {

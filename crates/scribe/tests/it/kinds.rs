@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use scribe_scale::scaled;
 use scribe_ship::kinds::KINDS;
 use serde_json::{Value, json};
 
@@ -216,11 +217,13 @@ fn source_without_a_kind_keeps_the_first_one_that_fits_a_file() {
 #[test]
 fn file_of_another_kind_is_rejected_with_the_kind_that_it_resembles() {
     let node = Served::start();
-    for found in file_kinds() {
-        for kind in
-            ["entra-audits", "okta", "kubernetes", "syslog"].into_iter().filter(|it| *it != found)
-        {
-            save(&node, &format!("{kind}/1"), file(kind, events(kind, 0..2)));
+    let kinds = ["entra-audits", "okta", "kubernetes", "syslog"];
+    for kind in kinds {
+        save(&node, &format!("{kind}/1"), file(kind, events(kind, 0..2)));
+    }
+    for (step, found) in file_kinds().enumerate() {
+        let others = Vec::from_iter(kinds.into_iter().filter(|it| *it != found));
+        for kind in scaled(&others[step % others.len()..][..1], &others) {
             save(&node, &format!("{kind}/2"), file(found, events(found, 0..2)));
             expect(&node, 1, &format!("hint: use --kind {found},"), &send(kind));
         }

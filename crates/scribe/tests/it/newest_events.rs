@@ -2,6 +2,7 @@
 
 use scribe_node::node::Node;
 use scribe_proof::description::LIST_KEY;
+use scribe_scale::scaled;
 use scribe_store::archive::progress::ArchiveOptions;
 
 use crate::archive_erasure_support::archive_all;
@@ -15,7 +16,10 @@ const LIST: &str = r#"[{"keys":"a/","time":"at"},{"keys":"a/own","time":"at"},{"
 
 async fn newest(node: &Node) -> Vec<(String, u64)> {
     let all = node.components().reading.newest_events().await;
-    all.into_iter().map(|log| (log.keys, log.appended_ms)).collect()
+    all.into_iter()
+        .filter(|log| !log.keys.starts_with("empty/"))
+        .map(|log| (log.keys, log.appended_ms))
+        .collect()
 }
 
 /// Appends a version at a later time than all others, and returns that time.
@@ -34,8 +38,13 @@ async fn large_prefix_is_reported_only_after_a_whole_pass_and_without_its_inner_
     let ledger = TestLedger::start_with(|_| {}).await;
     let node = &ledger.node;
     assert_eq!(newest(node).await, []);
-    node.append(put(LIST_KEY, LIST)).await.unwrap();
-    append_all(node, (0..25_000).map(|number| put(&format!("a/{number:05}"), "{}"))).await;
+    // All prefixes share the 20,000 steps of one call, so with more of them a pass needs fewer keys to take two calls.
+    let prefixes = scaled(20, 1);
+    let empty = (1..prefixes).map(|number| format!(r#",{{"keys":"empty/{number}/","time":"at"}}"#));
+    let list = format!("{}{}]", LIST.trim_end_matches(']'), String::from_iter(empty));
+    node.append(put(LIST_KEY, &list)).await.unwrap();
+    append_all(node, (0..25_000 / prefixes).map(|number| put(&format!("a/{number:05}"), "{}")))
+        .await;
     let (outer_ms, own_ms) =
         (append_later(node, "a/last").await, append_later(node, "a/own").await);
     let others = [("a/own".to_owned(), own_ms), ("none".to_owned(), 0)];
