@@ -137,20 +137,22 @@ fn data_of_each_release_is_there_and_unchanged() {
     assert_eq!(found, text(&data(), "SHA256SUMS"), "the data of a release never changes");
 }
 
-/// All data of a release. It is unpacked once: the blank ends of its segments add up to a gigabyte.
-fn decompressed(commit: &str) -> PathBuf {
+/// The data of a release that is below `part`. It is unpacked once: the blank ends of its segments add up to a gigabyte.
+fn decompressed(commit: &str, part: &str) -> PathBuf {
     static UNPACKING: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
     let _unpacking = UNPACKING.lock();
     let compressed = data().join(format!("{commit}.tar.gz"));
     let cache = Path::new(env!("CARGO_TARGET_TMPDIR"));
-    let kept = cache.join(sha256(&fs::read(&compressed).unwrap()).to_hex());
+    let hash = sha256(&fs::read(&compressed).unwrap()).to_hex();
+    let kept = cache.join(hash + part.trim_start_matches(['.', '/']));
     if !kept.exists() {
         let [whole, small] = [(); 2].map(|()| tempfile::tempdir_in(cache).unwrap());
         ok(Command::new("tar")
             .arg("-xpzf")
             .arg(compressed)
             .args(["--no-same-owner", "-C"])
-            .arg(whole.path()));
+            .arg(whole.path())
+            .arg(part));
         let with_holes = cfg!(target_os = "linux").then_some("--sparse=always");
         ok(Command::new("cp")
             .arg("-a")
@@ -165,7 +167,10 @@ fn decompressed(commit: &str) -> PathBuf {
 
 /// A copy of these directories and files of a release.
 fn unpack(commit: &str, names: &[&str]) -> TempDir {
-    let (all, top) = (decompressed(commit), tempfile::tempdir().unwrap());
+    // A short run needs no other directory of an earlier release.
+    let part =
+        if names == ["single"] && RELEASES.last() != Some(&commit) { "./single" } else { "." };
+    let (all, top) = (decompressed(commit, part), tempfile::tempdir().unwrap());
     for name in names {
         let copy = top.path().join(name);
         fs::create_dir_all(copy.parent().unwrap()).unwrap();
