@@ -266,12 +266,13 @@ fn log_that_is_cleaned_beside_its_original_is_not_sent_again() {
 fn cleaned_log_with_other_changes_is_never_sent_twice() {
     let node = Served::start();
     // Each cleaning also changes a line that is not erased.
-    for (name, edit, original) in [
+    let cleanings = [
         ("middle", "s/000150/X/", "rm"),
         ("first", "s/000001/A VERY LONG MASK/", "rm"),
         ("beside", "s/000001/X/", "ls"),
         ("last", "s/000300/X/", "ls"),
-    ] {
+    ];
+    for (name, edit, original) in cleanings.into_iter().step_by(scaled(2, 1)) {
         let send = format!("scribe append {name} '{name}*' --source {name} --lines");
         let erase = format!("erase_matches {name} bob");
         let write = format!("(n 30; echo bob; n 31 300) | gzip >{name}.1.gz");

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use scribe_node::node::ReadError;
+use scribe_scale::scaled;
 use serde_json::Value;
 
 use crate::audit_erasures::{
@@ -113,6 +114,10 @@ async fn erasure_during_an_export_is_repeated_by_the_import() {
             "{report}"
         );
 
+        // A short run goes on only with the export that still has the values.
+        if scaled(is_before, false) {
+            continue;
+        }
         let piped = home_with(&file);
         let mut from_pipe = command(piped.path(), &[&["import", "-"], &INTO[..]].concat());
         from_pipe.stdin(std::fs::File::open(piped.path().join("export")).unwrap());

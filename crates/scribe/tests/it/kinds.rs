@@ -147,9 +147,9 @@ fn one_command_for_each_log_gives_a_conclusive_result() {
 #[test]
 fn overlapping_download_in_another_form_stores_nothing_twice() {
     let node = Served::start();
-    for kind in
-        file_kinds().filter(|kind| !["kubernetes", "otel", "syslog", "nginx"].contains(kind))
-    {
+    let kinds =
+        file_kinds().filter(|kind| !["kubernetes", "otel", "syslog", "nginx"].contains(kind));
+    for kind in kinds.step_by(scaled(3, 1)) {
         save(&node, &format!("{kind}/1.json"), file(kind, events(kind, 0..4)));
         expect(&node, 0, "4 events appended", &send(kind));
         save(&node, &format!("{kind}/2.json"), lines(&events(kind, 2..7)));

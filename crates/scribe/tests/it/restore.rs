@@ -201,8 +201,9 @@ async fn cluster_from_backups_signs_only_after_trust_checkpoint() {
             node.latest(b"key", node.base().applied_size()).unwrap().is_some()
         })
         .await;
-        check_withheld(cluster.node(*id), "key").await;
     }
+    // Each follower repeats its write until the deadline, so the nodes are asked at the same time.
+    futures::future::join_all(ids.iter().map(|id| check_withheld(cluster.node(*id), "key"))).await;
     for id in &ids {
         cluster.stop(*id).await;
         trust_checkpoint(cluster.options(*id), Trusted::Note(&newest.note)).unwrap();
