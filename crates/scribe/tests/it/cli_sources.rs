@@ -3,6 +3,8 @@
 use std::fs;
 use std::process::{Child, Stdio};
 
+use scribe_scale::scaled;
+
 use crate::cli_append::stored;
 use crate::cli_files::expect;
 use crate::cli_node::Served;
@@ -232,11 +234,12 @@ fn cleaned_file_is_known_under_its_rotated_name_without_its_first_line() {
 #[test]
 fn log_that_is_cleaned_beside_its_original_is_not_sent_again() {
     let node = Served::start();
-    for (name, lines) in [
+    let logs = [
         ("middle", "n 30; echo bob; n 31 300"),
         ("ends", "echo bob; n 300; echo bob"),
         ("small", "n 5; echo bob; n 6 40"),
-    ] {
+    ];
+    for (name, lines) in logs.into_iter().take(scaled(1, 3)) {
         let send = format!("scribe append {name} '{name}*' --source {name} --lines");
         let erase = format!("erase_matches {name} bob");
         step(&node, 0, "erased", &format!("({lines}) | gzip >{name}.1.gz; {send}; {erase}"));
@@ -263,12 +266,13 @@ fn log_that_is_cleaned_beside_its_original_is_not_sent_again() {
 fn cleaned_log_with_other_changes_is_never_sent_twice() {
     let node = Served::start();
     // Each cleaning also changes a line that is not erased.
-    for (name, edit, original) in [
+    let cleanings = [
         ("middle", "s/000150/X/", "rm"),
         ("first", "s/000001/A VERY LONG MASK/", "rm"),
         ("beside", "s/000001/X/", "ls"),
         ("last", "s/000300/X/", "ls"),
-    ] {
+    ];
+    for (name, edit, original) in cleanings.into_iter().step_by(scaled(2, 1)) {
         let send = format!("scribe append {name} '{name}*' --source {name} --lines");
         let erase = format!("erase_matches {name} bob");
         let write = format!("(n 30; echo bob; n 31 300) | gzip >{name}.1.gz");

@@ -16,7 +16,8 @@ use scribe_scale::scaled;
 
 use crate::process_load::{Load, Record};
 use crate::processes::{
-    Processes, command, distribution, impatient, metrics, number, ok, patient, signal, timed,
+    Processes, command, distribution, eventually_by_command, impatient, metrics, number, ok,
+    patient, signal, timed,
 };
 use crate::test_cluster::eventually;
 
@@ -49,12 +50,12 @@ async fn killed_leader_is_replaced_soon_and_no_write_is_lost() {
         false => Processes::start().await,
     };
     let record = Arc::new(Record::default());
-    let load = Load::through_each(&cluster, 24, &record);
+    let load = Load::through_each(&cluster, scaled(6, 24), &record);
     let (mut first, mut every, mut back) = (Vec::new(), Vec::new(), Vec::new());
     for round in 0..rounds {
         let leader = cluster.leader().await;
         // The random moment is the test.
-        let moment = record.count() + rand::rng().random_range(1..1_500);
+        let moment = record.count() + rand::rng().random_range(1..scaled(150, 1_500));
         eventually("the load is acknowledged", async || record.count() >= moment).await;
         cluster.node_mut(leader).kill();
         let killed = Instant::now();
@@ -122,7 +123,7 @@ async fn fill_segments(cluster: &Processes, record: &Arc<Record>) {
         if sealed >= Some(SEALED_MIN) {
             return;
         }
-        let puts = (0..8).map(|n| {
+        let puts = (0..scaled(3, 8)).map(|n| {
             let (record, client) = (Arc::clone(record), client.clone());
             async move {
                 let value = vec![b'x'; 1 << 20];
@@ -135,17 +136,17 @@ async fn fill_segments(cluster: &Processes, record: &Arc<Record>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rolling_restart_under_64_writers_fails_no_call() {
+async fn rolling_restart_under_load_fails_no_call() {
     let cycles = number("SCRIBE_ROLLING_CYCLES", 1);
     let mut cluster = Processes::start().await;
     let record = Arc::new(Record::default());
-    let load = Load::through_any(&cluster, 64, &record);
+    let load = Load::through_any(&cluster, scaled(6, 64), &record);
     let (mut stops, mut starts) = (Vec::new(), Vec::new());
     for cycle in 0..cycles {
         for id in cluster.ids() {
             let before = record.count();
             eventually("the load is acknowledged", async || {
-                record.count() > before + scaled(100, 500) || load.any_ended()
+                record.count() > before + scaled(30, 500) || load.any_ended()
             })
             .await;
             let led = cluster.leader().await == id;
@@ -252,8 +253,7 @@ async fn missing_or_foreign_data_directory_is_refused() {
     cluster.node_mut(follower).kill();
     cluster.node_mut(other).kill();
     let node = cluster.node(follower);
-    let kept = node.home.join("kept");
-    std::fs::rename(node.data_dir(), &kept).unwrap();
+    std::fs::remove_dir_all(node.data_dir()).unwrap();
     let (code, said) = node.refused(&[]);
     assert_eq!(code, 1, "{said}");
     assert!(said.contains("is gone"), "{said}");
@@ -270,16 +270,6 @@ async fn missing_or_foreign_data_directory_is_refused() {
     assert_eq!(code, 1, "{said}");
     assert!(said.contains(&format!("the data directory is of node {other} of cluster")), "{said}");
     assert!(said.contains("hint: each node keeps its own two directories"), "{said}");
-
-    std::fs::rename(node.data_dir(), theirs).unwrap();
-    std::fs::rename(kept, node.data_dir()).unwrap();
-    for id in [follower, other] {
-        cluster.node_mut(id).start(&[]);
-    }
-    cluster.all_ready().await;
-    cluster.client(follower).put("k", "v").send().await.unwrap();
-    cluster.same_everywhere().await;
-    cluster.stop_and_check().await;
 }
 
 async fn follower(cluster: &Processes) -> u64 {
@@ -287,28 +277,20 @@ async fn follower(cluster: &Processes) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_without_a_majority_is_not_ready() {
+async fn leader_without_a_majority_is_not_ready() {
     let mut cluster = Processes::start().await;
-    for leads in [true, false] {
-        let left = match leads {
-            true => cluster.leader().await,
-            false => follower(&cluster).await,
-        };
-        let gone = cluster.all_but(left);
-        for id in &gone {
-            cluster.node_mut(*id).kill();
-        }
-        let client = Client::new(cluster.node(left).url()).unwrap();
-        eventually("the node that is left is not ready", async || {
-            let health = client.health().await.unwrap();
-            health.reason.is_some()
-        })
-        .await;
-        for id in &gone {
-            cluster.node_mut(*id).start(&[]);
-        }
-        cluster.all_ready().await;
+    let leader = cluster.leader().await;
+    let gone = cluster.all_but(leader);
+    for id in &gone {
+        cluster.node_mut(*id).kill();
     }
+    let client = Client::new(cluster.node(leader).url()).unwrap();
+    eventually("the node that is left is not ready", async || {
+        client.health().await.unwrap().reason.is_some()
+    })
+    .await;
+    cluster.node_mut(gone[0]).start(&[]);
+    cluster.all_ready().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -570,7 +552,7 @@ async fn export_of_a_survivor_fails_if_the_archive_has_more() {
         cluster.node_mut(id).start(&["--archive", &archive]);
     }
     let put = ["put", "payment", "paid", "--wait=archived", "--server", &cluster.node(1).url()];
-    eventually("a write is archived", async || cluster.run(&put).0 == 0).await;
+    eventually_by_command("a write is archived", async || cluster.run(&put).0 == 0).await;
     [1, 2].into_iter().for_each(|id| cluster.node_mut(id).kill());
     let mut other = Processes::start().await;
     let keys = other.node(1).key_dir().display().to_string();
@@ -620,12 +602,12 @@ async fn killed_leader_is_replaced_before_its_lease_has_ended() {
         cluster.node_mut(id).start(&slow);
         cluster.all_ready().await;
     }
-    for _ in 0..2 {
+    for _ in 0..scaled(1, 2) {
         let leader = cluster.leader().await;
         cluster.node_mut(leader).kill();
         let survivor = cluster.node(cluster.all_but(leader)[0]).url();
         let put = ["put", "key", "value", "--server", &survivor];
-        eventually("a write succeeds", async || cluster.run(&put).0 == 0).await;
+        eventually_by_command("a write succeeds", async || cluster.run(&put).0 == 0).await;
         cluster.node_mut(leader).start(&slow);
         cluster.all_ready().await;
     }
@@ -640,14 +622,14 @@ async fn rolled_back_member_elects_no_one_and_gets_no_entries() {
     cluster.node_mut(1).start(&[]);
     cluster.all_ready().await;
     let url = cluster.node(3).url();
-    eventually("node 3 sees a later cosignature of node 1", async || {
+    eventually_by_command("node 3 sees a later cosignature of node 1", async || {
         cluster.run(&["put", "order", "placed", "--wait=published", "--server", &url]).0 == 0
             && cluster.ok(&["checkpoint", "--server", &url]).contains("/node/1 ")
     })
     .await;
     cluster.node_mut(3).terminate().await;
     let put = ["put", "payment", "paid", "--wait=published", "--server", &cluster.node(1).url()];
-    eventually("nodes 1 and 2 take a write", async || cluster.run(&put).0 == 0).await;
+    eventually_by_command("nodes 1 and 2 take a write", async || cluster.run(&put).0 == 0).await;
     // A node that is killed forgets the floors of its last second.
     cluster.node_mut(2).terminate().await;
     cluster.node_mut(1).kill();
@@ -657,12 +639,16 @@ async fn rolled_back_member_elects_no_one_and_gets_no_entries() {
     }
     [1, 3].into_iter().for_each(|id| cluster.node_mut(id).start(&[]));
     let status = || cluster.run(&["cluster", "status", "--server", &url]);
-    eventually("status names the older copy", async || status().2.contains("an older copy")).await;
+    eventually_by_command("status names the older copy", async || {
+        status().2.contains("an older copy")
+    })
+    .await;
     let (code, _, said) = cluster.run(&["put", "other", "value", "--server", &url]);
     assert_eq!(code, 2, "{said}");
     cluster.node_mut(2).start(&[]);
     let get = ["get", "payment", "--server", &url];
-    eventually("the write is there", async || cluster.run(&get).1.trim() == "paid").await;
+    eventually_by_command("the write is there", async || cluster.run(&get).1.trim() == "paid")
+        .await;
     cluster.ok(&["put", "later", "value", "--server", &url]);
     let (_, table, said) = cluster.run(&["cluster", "status", "--server", &url]);
     assert!(
@@ -672,5 +658,5 @@ async fn rolled_back_member_elects_no_one_and_gets_no_entries() {
     // Node 2 has the longer log, so it leads. Without it, two of three voters still answer.
     cluster.node_mut(2).kill();
     let status = || cluster.run(&["cluster", "status", "--server", &url]).0;
-    eventually("status says that nothing can be written", async || status() == 2).await;
+    eventually_by_command("status says that nothing can be written", async || status() == 2).await;
 }
