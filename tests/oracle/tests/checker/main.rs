@@ -3,6 +3,7 @@
 mod support;
 
 mod acknowledged;
+mod agreement;
 mod answers;
 mod bytes;
 mod checkpoints;

@@ -5,7 +5,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use stateright::semantics::SequentialSpec as _;
 
-use crate::model::{Asked, Does, Entry, Model, Requires, Step, Told};
+use super::model::{Asked, Does, Entry, Model, Requires, Step, Told};
 
 const KEYS: [u8; 2] = *b"kl";
 const OPERATIONS_MAX: usize = 10;
