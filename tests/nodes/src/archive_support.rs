@@ -13,7 +13,7 @@ use scribe_store::archive::check as checking;
 use scribe_store::archive::progress::ArchiveOptions;
 use scribe_store::world::World;
 
-use crate::test_ledger::TestLedger;
+use crate::test_ledger::{TestLedger, append_all, put};
 
 pub fn archive(store: &Arc<dyn ObjectStore>) -> Option<ArchiveOptions> {
     let bucket = Bucket::in_store(Arc::clone(store));
@@ -31,9 +31,12 @@ pub fn store() -> Arc<dyn ObjectStore> {
     Arc::new(InMemory::new())
 }
 
+/// Appends a value of 1,000 bytes to each key. About 54 of them fill a segment.
 pub async fn fill(ledger: &TestLedger, keys: std::ops::Range<u32>) {
-    for key in keys {
-        ledger.put(&format!("key/{key}"), &"v".repeat(1_000)).await;
+    let value = "v".repeat(1_000);
+    // A frame costs far more than an entry, but longer frames would leave much of each segment unused.
+    for frame in Vec::from_iter(keys).chunks(6) {
+        append_all(&ledger.node, frame.iter().map(|key| put(&format!("key/{key}"), &value))).await;
     }
 }
 

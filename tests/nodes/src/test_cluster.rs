@@ -59,9 +59,16 @@ pub async fn eventually_within(
     mut holds: impl AsyncFnMut() -> bool,
 ) {
     let deadline = Instant::now() + patience;
-    while !holds().await {
+    loop {
+        let began = Instant::now();
+        if holds().await {
+            return;
+        }
         assert!(Instant::now() < deadline, "never: {what}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
+        // A condition that reads an archive or asks each member must leave the processor to the nodes.
+        let pause =
+            (3 * began.elapsed()).clamp(Duration::from_millis(10), Duration::from_millis(100));
+        tokio::time::sleep(pause).await;
     }
 }
 
