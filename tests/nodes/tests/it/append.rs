@@ -8,6 +8,7 @@ use scribe_node::node::{
 };
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{LeafKind, Metadata, Prev};
+use scribe_scale::scaled;
 
 use crate::files::wait_for_closed_index;
 use crate::test_ledger::{
@@ -65,12 +66,13 @@ async fn acknowledged_writes_survive_restarts_across_segments() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn concurrent_writers_get_distinct_contiguous_indexes() {
     let ledger = TestLedger::start().await;
+    let writes = scaled(10, 40);
     let mut tasks = Vec::new();
     for writer in 0..32 {
         let node = ledger.node.clone();
         tasks.push(tokio::spawn(async move {
             let mut indexes = Vec::new();
-            for n in 0..40 {
+            for n in 0..writes {
                 let appended =
                     node.append(put(&format!("w{writer}"), &format!("{n}"))).await.unwrap();
                 assert!(
@@ -88,7 +90,7 @@ async fn concurrent_writers_get_distinct_contiguous_indexes() {
             assert!(seen.insert(index), "index {index} was given twice");
         }
     }
-    ledger.check_log(SYSTEM_ENTRIES + 32 * 40).await;
+    ledger.check_log(SYSTEM_ENTRIES + 32 * writes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -135,7 +137,8 @@ async fn condition_is_checked_and_recorded_in_the_leaf() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn one_of_many_concurrent_creates_succeeds() {
     let ledger = TestLedger::start().await;
-    for round in 0..20 {
+    let rounds = scaled(5, 20);
+    for round in 0..rounds {
         let mut tasks = Vec::new();
         for writer in 0..16 {
             let node = ledger.node.clone();
@@ -161,18 +164,19 @@ async fn one_of_many_concurrent_creates_succeeds() {
             "a refusal names the version it saw"
         );
     }
-    ledger.check_log(SYSTEM_ENTRIES + 20).await;
+    ledger.check_log(SYSTEM_ENTRIES + rounds).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn compare_and_set_counter_loses_no_increment() {
     let ledger = TestLedger::start().await;
     ledger.put("counter", "0").await;
+    let increments: u64 = scaled(5, 25);
     let mut tasks = Vec::new();
     for _ in 0..8 {
         let node = ledger.node.clone();
         tasks.push(tokio::spawn(async move {
-            for _ in 0..25 {
+            for _ in 0..increments {
                 loop {
                     let size = node.base().barrier().await.unwrap();
                     let entry = node.latest(b"counter", size).unwrap().unwrap();
@@ -193,8 +197,8 @@ async fn compare_and_set_counter_loses_no_increment() {
     for task in tasks {
         task.await.unwrap();
     }
-    assert_eq!(ledger.value("counter").unwrap(), "200");
-    ledger.check_log(SYSTEM_ENTRIES + 201).await;
+    assert_eq!(ledger.value("counter").unwrap(), (8 * increments).to_string());
+    ledger.check_log(SYSTEM_ENTRIES + 1 + 8 * increments).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -13,6 +13,7 @@ use scribe_node::node::{ArchiveError, Node};
 use scribe_proof::SignedCheckpoint;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::tile::{Tile, TilePath};
+use scribe_scale::scaled;
 use scribe_store::archive::Bucket;
 use scribe_store::archive::bucket::Owner;
 use scribe_store::archive::cursor::Place;
@@ -459,7 +460,7 @@ async fn damaged_object_is_named_and_comes_back_after_it_is_deleted() {
     let pieces = bucket.pieces("log").await.unwrap();
     for (place, _) in &pieces {
         let good = bucket.read(&place.name()).await.unwrap().unwrap();
-        for at in (0..good.len()).step_by(997).chain([good.len() - 1]) {
+        for at in (0..good.len()).step_by(scaled(9_973, 997)).chain([good.len() - 1]) {
             let mut flipped = good.to_vec();
             flipped[at] ^= 1;
             bucket.replace(&place.name(), flipped.into()).await.unwrap();
@@ -538,7 +539,7 @@ async fn each_checkpoint_in_the_archive_has_its_tiles() {
     })
     .await;
     let bucket = Bucket::in_store(Arc::clone(&store));
-    for round in 0..4 {
+    for round in 0..scaled(3, 4) {
         fill(&ledger, 0..200).await;
         let size =
             ledger.node.base().publish(ledger.node.base().applied_size()).await.unwrap().size;

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use scribe_node::node::options::NodeOptions;
 use scribe_node::node::{AppendError, Change, Write};
 use scribe_proof::checkpoint::SignedCheckpoint;
+use scribe_scale::scaled;
 use scribe_store::world::{Clock as _, SystemClock};
 
 use crate::clocks::{MINUTE, Off, world};
@@ -120,7 +121,7 @@ async fn state_as_of_a_time_stays_the_same() {
     let ledger = TestLedger::start().await;
     let node = ledger.node.clone();
     let writing = tokio::spawn(async move { while node.append(put("a", "x")).await.is_ok() {} });
-    for _ in 0..50 {
+    for _ in 0..scaled(10, 50) {
         let now_ms = ledger.node.ledger_time_ms();
         ledger.node.components().reading.wait_time(now_ms).await.unwrap();
         let size = ledger.node.size_at_time(now_ms).unwrap();

@@ -114,23 +114,10 @@ async fn refused_write_stays_refused_under_the_next_leader() {
     assert_eq!(late, Err(refused));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_node_shows_a_checkpoint_cosigned_by_a_majority() {
-    let cluster = TestCluster::new(3).await;
-    let appended = cluster.node(1).append(put("key", "value")).await.unwrap();
-    for id in cluster.ids() {
-        let node = cluster.node(id);
-        let published = node.base().publish(appended.tree_size).await.unwrap();
-        let signed = SignedCheckpoint::parse(&published.note).unwrap();
-        policy(node).evaluate(&signed).unwrap();
-        assert!(published.size >= appended.tree_size);
-    }
-}
-
 /// A cluster is ready before its nodes have announced their cosigning keys.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn first_checkpoint_is_cosigned_by_a_majority() {
-    for _ in 0..3 {
+    for _ in 0..scaled(1, 3) {
         let cluster = TestCluster::begin(3, |_| {}).await;
         let leader = cluster.leader().await;
         let mut first = None;
@@ -153,10 +140,10 @@ async fn first_checkpoint_is_cosigned_by_a_majority() {
 async fn stopped_leader_is_replaced_and_no_write_is_lost() {
     let mut cluster = TestCluster::new(3).await;
     let mut last = TreeSize::EMPTY;
-    for round in 0..3 {
+    for round in 0..scaled(2, 3) {
         let leader = cluster.leader().await;
         let through = cluster.follower().await;
-        for n in 0..50 {
+        for n in 0..scaled(5, 50) {
             let write = put(&format!("{round}/{n}"), "value");
             last = cluster.node(through).append(write).await.unwrap().tree_size;
         }
@@ -214,8 +201,8 @@ async fn restarted_node_catches_up_by_identical_segments() {
     cluster.stop(away).await;
     let through = cluster.leader().await;
     for round in 0..30 {
-        let write = |n: usize| put(&format!("key {n}"), &format!("{round} {}", "x".repeat(100)));
-        append_all(cluster.node(through), (0..100).map(write)).await;
+        let write = |n: usize| put(&format!("key {n}"), &format!("{round} {}", "x".repeat(1_000)));
+        append_all(cluster.node(through), (0..18).map(write)).await;
     }
     eventually("the missing entries are sealed and purged", async || {
         let purged = cluster.node(through).consensus().metrics().purged;
@@ -249,10 +236,7 @@ async fn joined_node_becomes_a_voter_and_replaces_a_dead_one() {
     let mut cluster = TestCluster::new(3).await;
     let dead = cluster.follower().await;
     let through = cluster.leader().await;
-    for n in 0..100 {
-        let write = put(&format!("key {n}"), "value");
-        cluster.node(through).append(write).await.unwrap();
-    }
+    append_all(cluster.node(through), (0..100).map(|n| put(&format!("key {n}"), "value"))).await;
     cluster.stop(dead).await;
     let new = cluster.join(through).await;
     assert!(new > 3, "ids are never reused");

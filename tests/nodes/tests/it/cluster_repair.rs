@@ -29,8 +29,8 @@ async fn sealed_cluster(scrub: u64) -> TestCluster {
     let mut round = 0;
     while cluster.node(through).sealed_segments() < SEGMENTS {
         let write =
-            |n: usize| put(&format!("key {n}"), &format!("{round} {n} {}", "x".repeat(100)));
-        append_all(cluster.node(through), (0..50).map(write)).await;
+            |n: usize| put(&format!("key {n}"), &format!("{round} {n} {}", "x".repeat(950)));
+        append_all(cluster.node(through), (0..10).map(write)).await;
         round += 1;
     }
     cluster.same_everywhere().await;

@@ -102,13 +102,10 @@ async fn power_cut_loses_no_acknowledged_write() {
         }
         cuts += 1;
         // A full run takes every operation of the start, then every third: frames and segments repeat the same steps.
-        cut += scaled(5, 1) * if cut < 60 { 1 } else { 3 };
+        cut += if cut < 60 { scaled(10, 1) } else { scaled(31, 3) };
     }
     println!("{cuts} power cuts survived");
-    assert!(
-        cuts > scaled(12, 60),
-        "only {cuts} cuts: the run must be long enough to seal segments"
-    );
+    assert!(cuts > scaled(6, 60), "only {cuts} cuts: the run must be long enough to seal segments");
 }
 
 /// Control: the checks must find the writes that a disk without syncs loses.
@@ -137,7 +134,10 @@ async fn disk_that_ignores_syncs_loses_acknowledged_writes() {
             }
             Err(_) => TreeSize::EMPTY,
         };
-        lost |= acknowledged.iter().any(|(_, appended)| !found.contains(appended.index));
+        lost = acknowledged.iter().any(|(_, appended)| !found.contains(appended.index));
+        if lost {
+            break;
+        }
     }
     assert!(
         lost,

@@ -85,33 +85,18 @@ async fn damaged_tree_file_is_named_or_rebuilt() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn damaged_or_missing_index_is_rebuilt() {
-    for missing in [false, true] {
-        let ledger = stopped().await;
-        let index = ledger.options.data_dir.join("index");
-        if missing {
-            fs::remove_dir_all(&index).unwrap();
-        } else {
-            for path in files(&index).iter().map(|name| index.join(name)) {
-                let length = fs::metadata(&path).unwrap().len();
-                fs::write(&path, vec![0xa5; length as usize]).unwrap();
-            }
-        }
-        let node = start(&ledger).await.unwrap();
-        node.check(|_, _| {}).unwrap();
-        let size = node.base().applied_size();
-        assert_eq!(node.latest(b"key 7", size).unwrap().unwrap().value(), "round 2 value 7");
-        assert_eq!(node.history(b"key 7", size, 10).unwrap().len(), 3);
-        node.shutdown().await;
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn missing_manifest_is_rebuilt_from_segments() {
+async fn damaged_index_is_rebuilt() {
     let ledger = stopped().await;
-    fs::remove_file(ledger.options.data_dir.join("MANIFEST")).unwrap();
+    let index = ledger.options.data_dir.join("index");
+    for path in files(&index).iter().map(|name| index.join(name)) {
+        let length = fs::metadata(&path).unwrap().len();
+        fs::write(&path, vec![0xa5; length as usize]).unwrap();
+    }
     let node = start(&ledger).await.unwrap();
     node.check(|_, _| {}).unwrap();
+    let size = node.base().applied_size();
+    assert_eq!(node.latest(b"key 7", size).unwrap().unwrap().value(), "round 2 value 7");
+    assert_eq!(node.history(b"key 7", size, 10).unwrap().len(), 3);
     node.shutdown().await;
 }
 

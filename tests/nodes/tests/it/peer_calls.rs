@@ -8,6 +8,7 @@ use futures::future::join_all;
 use scribe_node::cluster::peer::{
     CallError, ConnectionPool, Lane, PeerTimeouts, Security, Wait, remote_code,
 };
+use scribe_scale::scaled;
 
 use crate::peer_support::{
     BUSY, ECHO, FAIL, HOLD, LENGTH, Link, Node, PANIC, Proxy, WHO, ca, call, eventually, options,
@@ -52,14 +53,15 @@ async fn call_is_answered_with_and_without_tls() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn ten_thousand_calls_share_one_connection() {
+async fn thousands_of_calls_share_one_connection() {
     let ca = ca();
     let node = Node::start(options(1, tls(&ca, 1))).await;
     let pool = ConnectionPool::new(options(2, tls(&ca, 2)));
+    let calls_each: u64 = scaled(30, 200);
     let callers = (0..50_u32).map(|caller| {
         let (pool, address) = (pool.clone(), node.address.clone());
         tokio::spawn(async move {
-            for number in 0..200_u32 {
+            for number in 0..calls_each {
                 let body = Bytes::from(format!("{caller}/{number}"));
                 let answer = pool
                     .call(1, &address, Lane::Control, ECHO, vec![body.clone()], DEADLINE)
@@ -73,9 +75,9 @@ async fn ten_thousand_calls_share_one_connection() {
         caller.unwrap();
     }
     let stats = &pool.stats()[0];
-    assert_eq!((stats.connections_opened, stats.calls), (1, 10_000));
+    assert_eq!((stats.connections_opened, stats.calls), (1, 50 * calls_each));
     assert_eq!(node.server.stats().accepted, 1);
-    assert_eq!(node.server.stats().requests, 10_000);
+    assert_eq!(node.server.stats().requests, 50 * calls_each);
 }
 
 #[tokio::test(flavor = "multi_thread")]
