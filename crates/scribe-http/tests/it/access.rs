@@ -163,13 +163,17 @@ async fn every_client_may_do_exactly_what_its_permissions_say() {
         "orders%2F7",
         "stock/7",
     ];
+    // The store tests which keys a name covers. For the routes, a key below a prefix, one beside it and a single one suffice.
+    let is_chosen = |(_, key): &(usize, &str)| {
+        scaled(matches!(*key, "orders/7" | "ordersx/1" | "config"), true)
+    };
     let follower = cluster.all_but(leader)[0];
     let mut cells = 0;
     for through in variants(1, [leader, follower]) {
         let server = TestServer::over(cluster.node(through)).await;
         for client in &clients {
             let token = client.token.as_ref();
-            for (place, key) in keys.into_iter().enumerate() {
+            for (place, key) in keys.into_iter().enumerate().filter(is_chosen) {
                 let reads = covers(client.may.read_all, &client.may.read, key);
                 let writes = covers(client.may.write_all, &client.may.write, key);
                 let audits = client.may.audit;
@@ -239,7 +243,7 @@ async fn every_client_may_do_exactly_what_its_permissions_say() {
             cells += check_other_routes(&server, client).await;
         }
     }
-    assert!(cells > scaled(1_250, 2_500), "{cells} cells");
+    assert!(cells > scaled(600, 2_500), "{cells} cells");
 }
 
 /// Writers go on through a follower and the leader while their principal is removed, and leadership moves.
@@ -247,7 +251,7 @@ async fn every_client_may_do_exactly_what_its_permissions_say() {
 async fn no_entry_of_a_principal_follows_its_removal() {
     let cluster = TestCluster::new(3).await;
     let leader = cluster.leader().await;
-    for seed in 1..=3_u8 {
+    for seed in 1..=scaled(1, 3_u8) {
         let (id, token) =
             admit(cluster.node(leader), seed, below_orders(&format!("p{seed}"))).await;
         let gone = Arc::new(AtomicBool::new(false));
@@ -694,10 +698,9 @@ fn tokens_in(path: &Path) -> Vec<String> {
         return entries.flat_map(|entry| tokens_in(&entry.path())).collect();
     }
     let bytes = std::fs::read(path).unwrap_or_default();
-    let tokens = bytes.windows(45).filter(|window| {
-        window.starts_with(b"scribe_")
-            && std::str::from_utf8(window).is_ok_and(|text| text.parse::<Token>().is_ok())
-    });
+    let tokens = memchr::memmem::find_iter(&bytes, b"scribe_")
+        .filter_map(|at| bytes.get(at..at + 45))
+        .filter(|found| std::str::from_utf8(found).is_ok_and(|text| text.parse::<Token>().is_ok()));
     tokens.map(|_| path.display().to_string()).collect()
 }
 

@@ -171,6 +171,7 @@ async fn watch_of_few_keys_reads_only_their_entries_and_misses_none() {
         }
     }
     let size = node.base().applied_size();
+    let all = watched(node, None, LeafIndex::FIRST, size);
     for (prefix, from) in [("few/", 0), ("few/1", 1_500), ("many/", 0), ("burst/2", 0), ("none", 0)]
     {
         let keys = Keys::prefix(prefix.as_bytes());
@@ -178,9 +179,9 @@ async fn watch_of_few_keys_reads_only_their_entries_and_misses_none() {
             keys.has(entry.parsed().unwrap().key)
                 || (keys.has(b"few/1") && erasures.contains(&entry.index))
         };
-        let [read, all] =
-            [Some(keys.clone()), None].map(|keys| watched(node, keys, LeafIndex::new(from), size));
-        assert!(read.iter().filter(is_wanted).eq(all.iter().filter(is_wanted)), "{prefix}");
+        let read = watched(node, Some(keys.clone()), LeafIndex::new(from), size);
+        let all = all.iter().skip_while(|entry| entry.index.get() < from);
+        assert!(read.iter().filter(is_wanted).eq(all.filter(is_wanted)), "{prefix}");
         if prefix.starts_with(['f', 'n']) {
             assert!(
                 read.len() <= read.iter().filter(is_wanted).count() + 1_024,

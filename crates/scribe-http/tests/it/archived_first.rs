@@ -2,6 +2,7 @@
 
 use scribe_node::node::Node;
 use scribe_proof::SignedCheckpoint;
+use scribe_scale::scaled;
 
 use crate::archive_support::{archive, in_directory, store};
 use crate::signed_results::signed;
@@ -64,7 +65,7 @@ async fn witness_gets_nothing_that_the_archive_lacks_and_a_request_starts_the_up
         let reply = witness.get(&format!("/{origin}/checkpoint")).await;
         SignedCheckpoint::parse(&reply.text()).map_or(0, |it| it.checkpoint().size.get())
     };
-    for _ in 0..3 {
+    for _ in 0..scaled(1, 3) {
         // Each of these takes as long as a witness would need for the one before.
         let mut size = 0;
         for _ in 0..10 {

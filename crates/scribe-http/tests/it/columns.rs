@@ -11,6 +11,7 @@ use scribe_node::node::{AppendError, Change, Node, NodeOptions, metrics};
 use scribe_proof::description::LIST_KEY;
 use scribe_proof::erasure::{Action, Keys};
 use scribe_proof::query::Tally;
+use scribe_scale::scaled;
 use scribe_store::archive::keyring::{ArchiveKey, Keyring};
 use scribe_store::store::view::index::IndexKind;
 use scribe_store::world::World;
@@ -90,12 +91,22 @@ async fn ask(server: &TestServer, question: &str) -> Answer {
     sum_of(pages_of(server, question).await)
 }
 
-async fn answers(node: &Node) -> Vec<Answer> {
+async fn answers_to(node: &Node, questions: &[&str]) -> Vec<Answer> {
     let (server, mut all) = (TestServer::over(node).await, Vec::new());
-    for question in QUESTIONS {
+    for question in questions {
         all.push(ask(&server, question).await);
     }
     all
+}
+
+/// Of the questions or of their answers, a short run keeps a list, a count, one key and a described count.
+fn sample<T>(all: impl IntoIterator<Item = T>) -> Vec<T> {
+    let is_kept = |place: usize| scaled(matches!(place, 0 | 4 | 6 | 10), true);
+    all.into_iter().enumerate().filter(|(place, _)| is_kept(*place)).map(|(_, one)| one).collect()
+}
+
+async fn answers(node: &Node) -> Vec<Answer> {
+    answers_to(node, &sample(QUESTIONS)).await
 }
 
 fn column_metric(node: &Node, name: &str) -> usize {
@@ -186,12 +197,13 @@ async fn append_events(node: &Node) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn columns_change_no_answer_even_if_damaged_or_foreign() {
     let mut ledger = filled(|_| {}).await;
-    let scanned = answers(&ledger.node).await;
+    let scanned = answers_to(&ledger.node, &QUESTIONS).await;
     assert!(scanned.iter().all(|answer| answer.tally.events > 0) && scanned[9].notes.len() == 2);
     assert_eq!(scanned[9].tally.names.last_part, 1);
     restart_with(&mut ledger, None).await;
     with_columns(&ledger.node, || ledger.node.sealed_segments()).await;
-    assert_eq!(answers(&ledger.node).await, scanned);
+    assert_eq!(answers_to(&ledger.node, &QUESTIONS).await, scanned);
+    let scanned = sample(scanned);
 
     let files =
         Vec::from_iter(summaries(&ledger).into_iter().map(|path| (fs::read(&path).unwrap(), path)));

@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use scribe_scale::scaled;
+
 use crate::support::{TestServer, request};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -138,7 +140,7 @@ async fn stopping_server_answers_requests_in_progress() {
 async fn one_connection_carries_many_requests() {
     let server = TestServer::start().await;
     let mut connection = server.connect().await;
-    for n in 0..300_u32 {
+    for n in 0..scaled(30, 300_u32) {
         let target = format!("/v1/keys/k{}", n % 7);
         connection.write(&request("PUT", &target, &[], Some(&n.to_be_bytes()))).await;
         assert_eq!(connection.reply(false).await.status, 201);

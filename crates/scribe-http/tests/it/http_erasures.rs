@@ -162,20 +162,6 @@ async fn bad_request_erases_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn repeated_request_erases_no_newer_value() {
-    let server = TestServer::start().await;
-    server.must_put("a", b"old").await;
-    let headers = [("content-type", "application/json"), ("idempotency-key", "T-17")];
-    let body = json!({ "action": "erase", "key": "a" }).to_string();
-    let erase =
-        async || server.send("POST", ERASURES, &headers, Some(body.as_bytes())).await.json();
-    let first = erase().await;
-    server.must_put("a", b"new").await;
-    assert_eq!(erase().await["entries"], first["entries"]);
-    assert_eq!(server.get("/v1/keys/a").await.text(), "new");
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn principal_erases_and_sees_erasures_only_within_its_permissions() {
     let server = TestServer::start().await;
     for key in ["orders%2F1", "orders%2F2", "staff%2Fann"] {

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::support::TestServer;
+use crate::test_ledger::{append_all, put};
 
 fn names(list: &Value) -> Vec<&str> {
     list["keys"].as_array().unwrap().iter().map(|key| key["key"].as_str().unwrap()).collect()
@@ -91,9 +92,7 @@ async fn keys_below_a_delimiter_are_listed_as_directories() {
     for key in ["a", "b%2F1", "b%2F2%2Fx", "c", "d%2F", "gone%2F1", "%ff%2F1"] {
         server.must_put(key, b"v").await;
     }
-    for n in 0..150 {
-        server.must_put(&format!("b%2F3%2F{n:03}"), b"v").await;
-    }
+    append_all(&server.node, (0..150).map(|n| put(&format!("b/3/{n:03}"), "v"))).await;
     server.send("DELETE", "/v1/keys/gone%2F1", &[], None).await;
     let list = async |query: &str| {
         let mut shown = Vec::new();

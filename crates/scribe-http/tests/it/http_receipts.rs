@@ -8,11 +8,12 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::policy::Policy;
 use scribe_proof::receipt::Receipt;
 use scribe_proof::tree::MemoryTree;
+use scribe_scale::scaled;
 use serde_json::{Value, json};
 
 use crate::support::TestServer;
 use crate::test_cluster::{TestCluster, eventually};
-use crate::test_ledger::{TestLedger, put};
+use crate::test_ledger::{TestLedger, append_all, put};
 
 /// Longer than any test.
 const NEVER_MS: u64 = 3_600_000;
@@ -31,10 +32,10 @@ async fn shown(server: &TestServer) -> u64 {
 #[tokio::test(flavor = "multi_thread")]
 async fn receipt_is_the_same_from_disk_and_from_memory() {
     let mut ledger = TestLedger::start_with(|options| options.publish_interval_ms = NEVER_MS).await;
-    let mut size = 0;
-    for n in 0..700 {
-        size = ledger.put(&format!("k{n}"), "v").await.tree_size.get();
+    for first in (0..700).step_by(20) {
+        append_all(&ledger.node, (first..first + 20).map(|n| put(&format!("k{n}"), "v"))).await;
     }
+    let mut size = ledger.node.base().applied_size().get();
     // The restart empties the caches.
     ledger.restart().await;
     let server = TestServer::over(&ledger.node).await;
@@ -43,7 +44,7 @@ async fn receipt_is_the_same_from_disk_and_from_memory() {
     leaves.iter().for_each(|leaf| tree.append(leaf.leaf_hash()));
     for round in 0..2 {
         let policy = policy(&server).await;
-        for n in (0..700).step_by(13) {
+        for n in (0..700).step_by(scaled(53, 13)) {
             for _ in 0..2 {
                 let reply = server.get(&format!("/v1/keys/k{n}/receipt")).await;
                 let receipt = Receipt::parse(&reply.text()).unwrap();
@@ -77,10 +78,10 @@ async fn many_receipts_share_one_checkpoint() {
     let server = TestServer::over(&ledger.node).await;
     let mut wanted = Vec::new();
     let mut expected = Vec::new();
-    for n in 0..300 {
-        let key = format!("k{}", n % 100);
-        let index = ledger.put(&key, &format!("value {n}")).await.index.get();
-        if n % 3 == 0 {
+    let writes = (0..300).map(|n| put(&format!("k{}", n % 100), &format!("value {n}")));
+    for (n, appended) in ledger.node.append_many(writes.collect()).await.into_iter().enumerate() {
+        let (key, index) = (format!("k{}", n % 100), appended.unwrap().index.get());
+        if n.is_multiple_of(3) {
             wanted.push(json!({"key": key, "index": index}));
             expected.push((key, format!("value {n}")));
         } else if n >= 200 {

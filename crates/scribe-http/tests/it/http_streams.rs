@@ -2,6 +2,7 @@
 
 use scribe_client::wire::{AccessChange, AccessToken, Principal};
 use scribe_client::{Client, Error, ErrorCode, MemoryPin, Policy, RetryPolicy, VerifyingClient};
+use scribe_scale::scaled;
 use scribe_store::limits::MIB;
 use serde_json::json;
 
@@ -241,7 +242,9 @@ async fn body_above_the_limit_of_its_writer_passes_in_order_through_a_follower()
     };
     let bearer = format!("Bearer {}", token.reveal());
     let headers = [("authorization", bearer.as_str())];
-    let events = numbered(3_000);
+    // More than a part, and more than the two limits below let through.
+    let count = scaled(1_500, 3_000);
+    let events = numbered(count);
     let body = events.join("\n").into_bytes();
     post(&server, "audit%2Fa?keep_repeats=false", &[], &body).await.problem(401, "unauthorized");
     post(&server, "other", &headers, &body).await.problem(403, "forbidden");
@@ -259,13 +262,13 @@ async fn body_above_the_limit_of_its_writer_passes_in_order_through_a_follower()
         assert_eq!(reply.header("retry-after"), Some("5"));
         let found = stored_text(cluster.node(leader), "audit/a");
         assert!(found.len() > before && events.starts_with(&found), "{}", found.len());
-        let said = format!("the first {} of 3000 events", found.len());
+        let said = format!("the first {} of {count} events", found.len());
         assert!(problem["detail"].as_str().unwrap().starts_with(&said), "{problem}");
         before = found.len();
     }
     set_limit(None).await;
     let told = ok(post(&server, "audit%2Fa?keep_repeats=false", &headers, &body).await);
-    assert_eq!((&told["events"], &told["replayed"]), (&json!(3_000), &json!(before)));
+    assert_eq!((&told["events"], &told["replayed"]), (&json!(count), &json!(before)));
     assert_eq!(told["gaps"].as_array().unwrap().len(), 2, "{told}");
     assert_eq!(stored_text(cluster.node(leader), "audit/a"), events);
 

@@ -6,6 +6,7 @@ use scribe_proof::checkpoint::SignedCheckpoint;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::tile::{Tile, parse_bundle, push_entry};
 use scribe_proof::tree::{HashReader as _, MemoryTree};
+use scribe_scale::scaled;
 
 use crate::files::flip;
 use crate::support::{Connection, Reply, TestServer, request};
@@ -163,7 +164,7 @@ async fn tiles_beyond_the_published_size_are_not_served() {
     assert!(ledger.node.base().applied_size() > published);
 
     let edge = published.get() - 256;
-    for width in 1..256 {
+    for width in scaled(vec![1, edge - 1, edge, edge + 1, 255], Vec::from_iter(1..256)) {
         for path in [format!("/tile/0/001.p/{width}"), format!("/tile/entries/001.p/{width}")] {
             let reply = server.get(&path).await;
             if width <= edge {

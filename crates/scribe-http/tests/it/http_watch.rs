@@ -1,6 +1,7 @@
 //! `GET /v1/watch`: server-sent events that can be resumed.
 
 use scribe_node::node::Change;
+use scribe_scale::scaled;
 use serde_json::Value;
 
 use crate::support::{Connection, TestServer, request};
@@ -166,10 +167,12 @@ async fn watch_leaves_out_large_values() {
 async fn watch_delivers_many_entries_in_order() {
     let server = TestServer::start().await;
     let mut watch = Watch::open(&server, "prefix=k", &[]).await;
+    // More than a page.
+    let count = scaled(1_100, 3_000);
     let body: String =
-        (0..3_000).map(|n| format!("{{\"key\":\"k{n}\",\"value\":\"v\"}}\n")).collect();
+        (0..count).map(|n| format!("{{\"key\":\"k{n}\",\"value\":\"v\"}}\n")).collect();
     server.send("POST", "/v1/entries", &[], Some(body.as_bytes())).await;
-    for n in 0..3_000 {
+    for n in 0..count {
         let event = loop {
             let (_, name, data) = watch.next().await.unwrap();
             if name == "entry" {

@@ -1,6 +1,5 @@
 //! Searches by a field: each result is compared with a plain scan of the ledger.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::{fs, io};
 
@@ -29,63 +28,77 @@ use crate::test_witness::TestWitness;
 const MARCH: u64 = 1_772_323_200_000;
 const DAY: u64 = 86_400_000;
 
-/// Leaf indexes of the results, and the number of unreadable versions, by reading every entry.
-fn scan(node: &Node, search: &Search, all: bool, at: u64) -> (Vec<u64>, u64) {
-    let (mut latest, mut found, mut unreadable) = (BTreeMap::new(), Vec::new(), 0);
-    for entry in node.entries(LeafIndex::FIRST, at as usize, usize::MAX).unwrap() {
-        let (leaf, index) = (entry.parsed().unwrap(), entry.index.get());
-        latest.insert(leaf.key.to_vec(), index);
-        if leaf.kind != LeafKind::Put || !leaf.key.starts_with(b"e/") {
-            continue;
-        }
-        let value: Value = serde_json::from_slice(&entry.value()).unwrap_or_default();
-        match (value["user"]["id"].as_u64(), value["day"].as_u64()) {
-            (Some(user), Some(day)) => {
-                let is_match = search.value.parse() == Ok(user)
-                    && (search.from_ms..search.until_ms).contains(&(MARCH + day * DAY));
-                found.extend(is_match.then(|| (leaf.key.to_vec(), index)));
+/// An entry as a search sees it.
+struct Scanned {
+    key: Vec<u8>,
+    is_match: bool,
+    is_unreadable: bool,
+}
+
+/// Reads every entry.
+fn scan(node: &Node, search: &Search) -> Vec<Scanned> {
+    let entries = node.entries(LeafIndex::FIRST, usize::MAX, usize::MAX).unwrap();
+    let scanned = entries.iter().map(|entry| {
+        let leaf = entry.parsed().unwrap();
+        let mut scanned = Scanned { key: leaf.key.to_vec(), is_match: false, is_unreadable: false };
+        if leaf.kind == LeafKind::Put && leaf.key.starts_with(b"e/") {
+            let value: Value = serde_json::from_slice(&entry.value()).unwrap_or_default();
+            match (value["user"]["id"].as_u64(), value["day"].as_u64()) {
+                (Some(user), Some(day)) => {
+                    scanned.is_match = search.value.parse() == Ok(user)
+                        && (search.from_ms..search.until_ms).contains(&(MARCH + day * DAY));
+                }
+                _ => scanned.is_unreadable = true,
             }
-            _ => unreadable += 1,
         }
-    }
-    (
-        found
-            .into_iter()
-            .filter(|(key, index)| all || latest[key] == *index)
-            .map(|(_, index)| index)
-            .collect(),
-        unreadable,
-    )
+        scanned
+    });
+    scanned.collect()
+}
+
+/// Leaf indexes of the results among the first entries of a ledger.
+fn results(entries: &[Scanned], all: bool) -> Vec<u64> {
+    let is_latest = |at: usize| entries[at + 1..].iter().all(|later| later.key != entries[at].key);
+    let found = (0..entries.len()).filter(|at| entries[*at].is_match && (all || is_latest(*at)));
+    found.map(|at| at as u64).collect()
 }
 
 /// Compares the evidence of a search, and the search without a proof, with a scan.
 async fn compare(nodes: &[&Node], search: &Search, all: bool) -> usize {
     let (node, size) = (nodes[0], nodes[0].base().barrier().await.unwrap());
-    let (proved, indexes, _) =
+    let (proved, proved_indexes, _) =
         evidence(nodes, Asked::Find { search: search.clone(), all }, &policy(node)).await;
-    assert_eq!(
-        (indexes, proved.searched.unwrap().unreadable),
-        scan(node, search, all, proved.at.get()),
-        "{search:?} {all}"
-    );
-    assert!(
-        proved.results as usize >= scan(node, search, all, size.get()).0.len() || !all,
-        "an acknowledged event is missing"
-    );
     let (mut paging, mut found) = (Paging::default(), Vec::new());
     (paging.all, paging.limit) = (all, 700);
-    loop {
+    let found_at = loop {
         let page = when_sorted(|| node.components().proofs.find(search, paging, size)).await;
         found.extend(page.entries.iter().map(|(entry, event_ms)| (*event_ms, entry.index.get())));
         paging.after = page.next.map(|next| (next, page.at));
         if paging.after.is_none() {
-            assert!(found.is_sorted_by_key(|(event_ms, _)| *event_ms));
-            let mut indexes: Vec<u64> = found.into_iter().map(|(_, index)| index).collect();
-            indexes.sort_unstable();
-            assert_eq!(indexes, scan(node, search, all, page.at.get()).0, "{search:?} {all}");
-            return indexes.len();
+            break page.at;
         }
-    }
+    };
+    assert!(found.is_sorted_by_key(|(event_ms, _)| *event_ms));
+    let mut found_indexes: Vec<u64> = found.into_iter().map(|(_, index)| index).collect();
+    found_indexes.sort_unstable();
+
+    // Another node may have proved the last part.
+    node.base().barrier().await.unwrap();
+    let scanned = scan(node, search);
+    let [proved_among, acknowledged, found_among] =
+        [proved.at, size, found_at].map(|at| &scanned[..at.get() as usize]);
+    let unreadable = proved_among.iter().filter(|entry| entry.is_unreadable).count() as u64;
+    assert_eq!(
+        (proved_indexes, proved.searched.unwrap().unreadable),
+        (results(proved_among, all), unreadable),
+        "{search:?} {all}"
+    );
+    assert!(
+        !all || proved.results as usize >= results(acknowledged, all).len(),
+        "an acknowledged event is missing"
+    );
+    assert_eq!(found_indexes, results(found_among, all), "{search:?} {all}");
+    found_indexes.len()
 }
 
 async fn write_some(node: &Node, chance: &mut SmallRng, count: usize) {

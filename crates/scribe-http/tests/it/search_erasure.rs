@@ -10,6 +10,7 @@ use scribe_proof::evidence::{Asked, Verifier};
 use scribe_proof::field_index::{FieldRecord, Rule};
 use scribe_proof::order::{MemoryRun, Record};
 use scribe_proof::{Hash, LeafIndex};
+use scribe_scale::scaled;
 
 use crate::erasure_support::{files_with, wait_done};
 use crate::search_support::{add_index, erase, event, evidence, of_user};
@@ -239,13 +240,14 @@ async fn searches_go_on_while_their_results_are_erased() {
     for id in 1..=3 {
         assert_eq!(found(cluster.node(id), 1).await.0, indexes);
     }
+    let erasures = scaled(4, 12);
     let gone = parking_lot::Mutex::new(BTreeSet::new());
     let read = async |id: u64| {
         let node = cluster.node(id);
         let server = TestServer::over(node).await;
         let client = Client::new(format!("http://{}", server.addr)).unwrap();
         let ledger = VerifyingClient::new(client, policy(node), MemoryPin::default()).unwrap();
-        while gone.lock().len() < 12 {
+        while gone.lock().len() < erasures {
             let before = gone.lock().clone();
             let (proved, results, _) =
                 already_sorted(evidence(&[node], all_of(1), &policy(node))).await;
@@ -258,7 +260,7 @@ async fn searches_go_on_while_their_results_are_erased() {
         server
     };
     let erasing = async {
-        for index in &indexes[..12] {
+        for index in &indexes[..erasures] {
             erase(leader, "e/", &[*index]).await;
             gone.lock().insert(*index);
             // One more state, at least.

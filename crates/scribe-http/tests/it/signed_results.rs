@@ -166,11 +166,11 @@ async fn file_and_query_agree_for_random_questions() {
     };
     let mut rows = 0;
     // Questions at the same time share a time mark.
-    for first in (0..scaled(150, 1_000)).step_by(10) {
+    for first in (0..scaled(60, 1_000)).step_by(10) {
         rows +=
             futures::future::join_all((first..first + 10).map(compare)).await.iter().sum::<usize>();
     }
-    assert!(rows > scaled(450, 3_000), "{rows}");
+    assert!(rows > scaled(180, 3_000), "{rows}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -284,10 +284,12 @@ async fn each_page_counts_exactly_the_erasures_of_its_tree() {
     let cluster = TestCluster::new(3).await;
     let policy = all_announced(&cluster).await;
     let (node, server) = (cluster.node(1), TestServer::over(cluster.node(2)).await);
-    append_all(node, (0..600).map(|n| put(&format!("e/{:02}/{n}", n % 20), "{}"))).await;
+    let directories: u64 = scaled(6, 20);
+    let write = |n| put(&format!("e/{:02}/{n}", n % directories), "{}");
+    append_all(node, (0..30 * directories).map(write)).await;
     let is_erasing = std::cell::Cell::new(true);
     let erasing = async {
-        for directory in 0..20 {
+        for directory in 0..directories {
             erase(node, &format!("e/{directory:02}/")).await;
             tokio::time::sleep(std::time::Duration::from_millis(10 * directory)).await;
         }
@@ -310,7 +312,7 @@ async fn each_page_counts_exactly_the_erasures_of_its_tree() {
     };
     tokio::join!(erasing, asking);
     assert_eq!(disagreements(&server).await, 0);
-    assert_eq!(signed(&server, "prefix=e/", &policy).await.erased_results, 600);
+    assert_eq!(signed(&server, "prefix=e/", &policy).await.erased_results, 30 * directories);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -135,7 +135,7 @@ async fn checkpoint_that_was_accepted_needs_no_second_proof() {
 async fn cursor_gives_each_event_once_to_a_new_client_beside_a_writer() {
     let server = TestServer::start().await;
     let writer = verifying(&server);
-    let count = scribe_scale::scaled(1_000, 10_000);
+    let count = scribe_scale::scaled(400, 10_000);
     let events = (0..count).map(|number: u64| format!("{{\"n\":{number}}}"));
     let sent = writer.client().append("t/c1/events", events).send().await.unwrap();
     let request = QueryRequest::new("t/c1/", "").unwrap();

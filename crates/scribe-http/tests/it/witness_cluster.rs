@@ -18,6 +18,7 @@ use scribe_proof::witness::AddCheckpoint;
 use scribe_proof::{
     Checkpoint, SignedCheckpoint, SigningKey, TreeSize, VerifierKey, cosignature, sign_note,
 };
+use scribe_scale::scaled;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
@@ -183,7 +184,7 @@ async fn next_leader_continues_with_the_same_witness() {
     let first = cluster.leader().await;
     witness.start(&[cluster.node(first).ledger().verifier_keys[0].clone()]).await;
     let mut leaders = BTreeSet::new();
-    for round in 0..3 {
+    for round in 0..scaled(2, 3) {
         let leader = cluster.leader().await;
         leaders.insert(leader);
         let size = publish(cluster.node(leader), &format!("round-{round}")).await.size;

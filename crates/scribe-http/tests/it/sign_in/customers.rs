@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use base64::prelude::{BASE64_STANDARD_NO_PAD, Engine as _};
 use scribe_node::node::{Write, Writer};
 use scribe_proof::erasure::Keys;
+use scribe_scale::scaled;
 use serde_json::{Value, json};
 
 use super::{app, apply, ask, identity, token};
@@ -138,7 +139,8 @@ async fn nothing_of_others(count: u64) {
         "the search finds marks"
     );
 
-    for (customer, other) in [(1, 10), (10, 1), (10, 100), (2, 1), (count, count - 1)] {
+    let pairs = [(1, 10), (10, 1), (10, 100), (2, 1), (count, count - 1)];
+    for (customer, other) in pairs.into_iter().take(scaled(2, 5)) {
         let own = token_of(customer);
         let mut all =
             [routes(customer, index_of(customer).await), routes(other, index_of(other).await)]
