@@ -413,7 +413,7 @@ async fn world(seed: u64, ignores_conditions: bool) -> Option<String> {
 #[tokio::test]
 async fn archive_is_one_history_and_holds_what_was_called_archived() {
     let worlds = std::env::var("SCRIBE_ARCHIVE_WORLDS").ok().and_then(|text| text.parse().ok());
-    let worlds = futures::stream::iter(0..worlds.unwrap_or(scaled(40, 300)));
+    let worlds = futures::stream::iter(0..worlds.unwrap_or(scaled(16, 300)));
     // A real store takes its time for each request.
     let checked = worlds.map(async |seed| (seed, world(seed, false).await)).buffer_unordered(8);
     let checked: Vec<_> = checked.collect().await;
@@ -473,7 +473,7 @@ async fn gaps_after_an_overlap_are_filled() {
 
 #[tokio::test]
 async fn lost_pieces_are_created_again_without_overlap() {
-    for seed in 0..scaled(30, 200) {
+    for seed in 0..scaled(10, 200) {
         let mut chance = SmallRng::seed_from_u64(seed);
         let store = Arc::new(Faulty::new(seed));
         let direct = Bucket::in_store(Arc::clone(&store.inner));
@@ -514,6 +514,9 @@ async fn store_that_ignores_conditions_mixes_histories() {
         // The checker may stop at the first piece that cannot be there.
         let checked = tokio::spawn(world(seed, true)).await;
         wrong += u32::from(!matches!(checked, Ok(None)));
+        if wrong > 10 {
+            break;
+        }
     }
     assert!(wrong > 10, "{wrong} of 100 worlds are wrong");
 

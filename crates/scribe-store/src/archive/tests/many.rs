@@ -52,7 +52,7 @@ async fn eviction_and_erasure_wait_for_fewer_round_trips_than_a_segment_has_piec
 
 #[tokio::test]
 async fn runs_end_at_each_gap_in_whatever_order_the_store_lists() {
-    for seed in 0..60 {
+    for seed in 0..scaled(30, 60) {
         let store = Arc::new(Faulty::new(seed));
         store.faults.store(0, Ordering::Relaxed);
         let bucket = Bucket::in_store(Arc::clone(&store) as Arc<dyn ObjectStore>);

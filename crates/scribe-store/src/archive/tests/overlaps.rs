@@ -38,7 +38,7 @@ async fn read_all(bucket: &Bucket) -> Result<Vec<u8>, FetchError> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_reader_gets_each_byte_once() {
-    for seed in 0..scaled(30, 300) {
+    for seed in 0..scaled(10, 300) {
         let (bucket, log) = overlapping(seed).await;
         assert!(read_all(&bucket).await.unwrap() == log.0.lock().bytes(), "seed {seed}");
         assert_eq!(bucket.runs().await.unwrap().len(), log.sealed().len() + 1, "seed {seed}");

@@ -80,13 +80,14 @@ fn open(disk: &SimDisk) -> Sorter {
 
 #[test]
 fn state_is_the_same_on_every_way() {
-    let made = Made::new(50_000);
+    let count = scaled(20_000, 50_000);
+    let made = Made::new(count);
     let disk = SimDisk::new();
     let mut order = open(&disk);
     let mut chance = SmallRng::seed_from_u64(2);
     let mut covered = 0;
-    while covered < 50_000 {
-        covered = (covered + chance.random_range(1..9_000)).min(50_000);
+    while covered < count {
+        covered = (covered + chance.random_range(1..9_000)).min(count);
         let size = TreeSize::new(covered);
         let sorted = order.at(size, &made).unwrap();
         assert_eq!(sorted.state, made.state(size), "{covered}");
@@ -235,7 +236,7 @@ fn state_is_right_after_a_power_cut() {
     let made = Made::new(9_216);
     let [first, then, due] = [5_000, 9_000, 9_216].map(TreeSize::new);
     let (expected, expected_then) = (made.state(then), made.state(due));
-    for operation in (0..200).step_by(scaled(3, 1)) {
+    for operation in (0..200).step_by(scaled(9, 1)) {
         let disk = SimDisk::new();
         let order = open(&disk);
         disk.crash_at(operation);
@@ -262,7 +263,7 @@ fn state_is_right_beside_a_damaged_run() {
     open(&disk).at(first, &made).unwrap();
     let path = disk.files().into_iter().find(|path| path.starts_with("/data/order")).unwrap();
     let length = disk.bytes(&path).unwrap().len() as u64;
-    for offset in (0..length).step_by(9_973) {
+    for offset in (0..length).step_by(scaled(49_999, 9_973)) {
         let disk = SimDisk::new();
         let order = open(&disk);
         order.at(first, &made).unwrap();

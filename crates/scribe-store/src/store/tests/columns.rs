@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use scribe_scale::variants;
+
 use super::erasing::{DIR, erasure, filled, frames_with, open_on};
 use super::model::*;
 use crate::limits::REPAIR_RESERVE_BYTES;
@@ -70,7 +72,7 @@ fn power_cut_at_any_step_of_a_rewrite_leaves_no_erased_value_behind_the_mark() {
         let _ = store.tidy_columns(0);
         let has_ended = !disk.crashed();
         store.shutdown();
-        for image in [disk.crash(step), disk.crash(!step), disk.kill()] {
+        for image in variants(step, [disk.crash(step), disk.crash(!step), disk.kill()]) {
             let is_marked = image.bytes(&mark).as_ref() == Some(&wanted[&mark]);
             assert!(!is_marked || is_clean(&image), "step {step}: it was noted too early");
             let store = open_with_columns(&image, &frames);

@@ -4,6 +4,7 @@ use std::io;
 use std::path::Path;
 
 use scribe_proof::erasure::Erasure;
+use scribe_scale::variants;
 
 use super::erasing::{DIR, compare, erasure, files, filled, frames_with, open_on, pass};
 use super::model::*;
@@ -58,7 +59,7 @@ fn power_cut_at_any_step_of_compression_and_erasing_loses_nothing() {
         disk.crash_at(disk.operations() + step);
         let has_ended = work(&store).is_ok();
         store.shutdown();
-        for image in [disk.crash(step), disk.kill()] {
+        for image in variants(step, [disk.crash(step), disk.kill()]) {
             let store = open_on(&image);
             compare(&store, &model, &erasures);
             work(&store).unwrap_or_else(|error| panic!("step {step}: {error}"));

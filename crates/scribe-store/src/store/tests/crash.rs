@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use scribe_scale::variants;
+use scribe_scale::{scaled, variants};
 
 use super::model::*;
 use crate::store::view::Store;
@@ -77,9 +77,15 @@ fn a_power_cut_at_any_operation_loses_nothing() {
                 "operation {operation}: {last} frames of {acknowledged} acknowledged"
             );
             let sealed = store.applied().last_log_id.map_or(0, |id| id.index.0 as usize + 1);
-            model.prefix(sealed).compare(&store);
+            // A comparison reads each entry several times, so a short run makes only some.
+            let compares = operation.is_multiple_of(scaled(5, 1));
+            if compares {
+                model.prefix(sealed).compare(&store);
+            }
             apply_rest(&store, &model.frames[..last]).unwrap();
-            model.prefix(last).compare(&store);
+            if compares {
+                model.prefix(last).compare(&store);
+            }
             store.check(|_, _| {}).unwrap_or_else(|error| panic!("operation {operation}: {error}"));
             // The rest of the frames follows as if there had been no crash.
             feed(&store, &model.frames[last..]).unwrap();

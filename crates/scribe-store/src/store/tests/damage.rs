@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::LeafKind;
+use scribe_scale::scaled;
 
 use super::model::*;
 use crate::ledger::batch::DIGEST_LENGTH;
@@ -44,7 +45,7 @@ fn a_changed_byte_of_a_sealed_segment_is_named() {
     let path = segment_path(&store, Path::new(DIR), number);
     let length = sealed.file_length;
     // Header, frames and footer.
-    for offset in (0..length).step_by(173).chain([length - 1, sealed.body_length]) {
+    for offset in (0..length).step_by(scaled(521, 173)).chain([length - 1, sealed.body_length]) {
         assert!(disk.flip(&path, offset, 0x10));
         let damage = damage_of(store.check(|_, _| {}));
         assert_eq!(Path::new(DIR).join(&damage.path), path, "flip at {offset}: {damage}");
@@ -91,7 +92,7 @@ fn a_read_does_not_return_changed_bytes() {
     store.shutdown();
     drop(store);
     let first_segment = Path::new(DIR).join("log").join(format!("{:016x}.seg", 0));
-    for offset in (64..30_000).step_by(331) {
+    for offset in (64..30_000).step_by(scaled(1_327, 331)) {
         let image = disk.kill();
         let (store, _) = open(Arc::new(image.clone()), Path::new(DIR), IndexKind::Memory);
         assert!(image.flip(&first_segment, offset, 0x40));

@@ -212,7 +212,7 @@ fn fetched_segments_that_then_arrive_as_entries_hold_up_no_erasure() {
 #[test]
 fn segments_that_wait_for_the_sealer_are_installed_instead() {
     let leader = Leader::new(Model::of(&some_ops(120)));
-    for round in 0..8 {
+    for round in 0..scaled(2, 8) {
         let disk = SimDisk::new();
         let follower = open_sim(&disk);
         if round % 2 == 0 {
@@ -274,7 +274,7 @@ fn readers_see_the_state_before_or_after() {
     let leader = Leader::of_two_terms(120, 70);
     let roots: Vec<_> =
         (0..=leader.model.leaves.len() as u64).map(|size| leader.model.root(size)).collect();
-    for _ in 0..4 {
+    for _ in 0..scaled(1, 4) {
         let follower = open_sim(&SimDisk::new());
         feed(&follower, &leader.model.frames[..31]).unwrap();
         settle(&follower);
@@ -431,7 +431,11 @@ fn power_cut_during_install_leaves_state_before_or_after() {
         assert_eq!(follow(&whole, &leader, 26, &tail), (26, true));
         let operations = whole.operations();
         let mut seen = (0, 0);
-        for operation in 0..operations {
+        // The install is at the end. Before it, the operations of appending and fetching repeat.
+        let is_cut = |operation: &u64| {
+            operation + 40 >= operations || operation.is_multiple_of(scaled(5, 1))
+        };
+        for operation in (0..operations).filter(is_cut) {
             let disk = SimDisk::new();
             disk.crash_at(operation);
             let (acknowledged, installed) = follow(&disk, &leader, 26, &tail);
@@ -486,7 +490,7 @@ fn power_cut_during_install_leaves_state_before_or_after() {
                 follower.shutdown();
             }
         }
-        assert!(seen.0 > scaled(16, 50) && seen.1 > scaled(1, 5), "{seen:?}");
+        assert!(seen.0 > scaled(8, 50) && seen.1 > scaled(1, 5), "{seen:?}");
     }
 }
 
@@ -527,7 +531,7 @@ fn a_changed_byte_is_refused_and_fetched_again() {
     let leader = Leader::of_two_terms(60, 30);
     let list = leader.list();
     let segment = &list[1];
-    for offset in (0..segment.file_length).step_by(97) {
+    for offset in (0..segment.file_length).step_by(scaled(389, 97)) {
         let disk = SimDisk::new();
         let follower = open_sim(&disk);
         let staging = follower.staging();

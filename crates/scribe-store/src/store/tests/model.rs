@@ -9,6 +9,7 @@ use proptest::prelude::*;
 use scribe_proof::hash::{Hash, empty_root, leaf_hash, node_hash, sha256};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{Leaf, LeafKind, Prev, SystemKind};
+use scribe_scale::{scaled, variants};
 
 use crate::ledger::AppliedLeaf;
 use crate::ledger::batch::{Batch, BatchBuilder, IdempotencyDigest, REFUSALS_TERM, parse_refusals};
@@ -357,7 +358,7 @@ impl Model {
             if let Some(without) = store.size_without(&key) {
                 assert_eq!((without.get(), all), (size, &nothing), "{key:?} counts as new");
             }
-            for below in sizes.into_iter().chain([u64::MAX]) {
+            for (step, below) in (key.len() as u64..).zip(sizes.into_iter().chain([u64::MAX])) {
                 let at = TreeSize::new(below);
                 if store.is_unchanged_since(&key, at) {
                     assert!(all.iter().all(|(i, _)| *i < below), "{key:?} changed since {below}");
@@ -370,7 +371,7 @@ impl Model {
                     newest_first.first().copied(),
                     "latest of {key:?} below {below}"
                 );
-                for limit in [1, 2, 1_000] {
+                for limit in variants(step, [1, 2, 1_000]) {
                     let history: Vec<_> = store
                         .history(&key, at, limit)
                         .unwrap()
@@ -418,7 +419,9 @@ impl Model {
 
         let mut times: Vec<u64> = self.leaves.iter().map(|leaf| leaf.2).collect();
         times.dedup();
-        for time in times.iter().flat_map(|time| [time - 1, *time, *time + 1]) {
+        for time in
+            times.iter().rev().step_by(scaled(7, 1)).flat_map(|time| [time - 1, *time, *time + 1])
+        {
             let expected = self.leaves.iter().filter(|leaf| leaf.2 <= time).count();
             assert_eq!(store.size_at_time(time).unwrap().get(), expected as u64, "at {time}");
         }
@@ -446,9 +449,9 @@ impl Model {
             ScanRange::prefix(b"key/"),
             ScanRange { start: b"a\0".to_vec(), end: Some(b"key/8".to_vec()) },
         ];
-        for range in &ranges {
-            for at in sizes {
-                for limit in [1, 3, 100] {
+        for (first_step, range) in (0..).zip(&ranges) {
+            for (step, at) in (first_step..).zip(sizes) {
+                for limit in variants(step, [1, 3, 100]) {
                     let expected: Vec<(Vec<u8>, u64)> = self
                         .keys
                         .iter()

@@ -136,7 +136,7 @@ fn harms(whole: &Whole) -> Vec<Harm> {
         // The last byte of the magic that says which format a footer is of.
         Harm::Flip(length - 1),
     ];
-    all.extend((0..length).step_by(531).map(Harm::Flip));
+    all.extend((0..length).step_by(scaled(1_999, 531)).map(Harm::Flip));
     all
 }
 

@@ -58,7 +58,7 @@ fn memory_never_calls_a_changed_result_unchanged() {
     for frame in &model.frames {
         feed(&store, std::slice::from_ref(frame)).unwrap();
         settle(&store);
-        let now: Vec<_> = (0..150).map(search).collect();
+        let now: Vec<_> = (0..scaled(10, 150)).map(search).collect();
         searches.push((store.mark().0, now.clone()));
         for (mark, then) in searches.iter().rev().take(40) {
             for (number, (then, now)) in (0..).zip(then.iter().zip(&now)) {

@@ -212,7 +212,7 @@ fn nothing_acknowledged_is_lost_at_any_operation() {
 
 #[test]
 fn nothing_acknowledged_is_lost_with_segments_allocated_ahead() {
-    let violations = crash_everywhere(&small(true), &script(), false, 4, false);
+    let violations = crash_everywhere(&small(true), &script(), false, scaled(1, 4), false);
     assert!(violations.is_empty(), "{violations:#?}");
 }
 
@@ -222,7 +222,7 @@ fn nothing_acknowledged_is_lost_with_all_writes_in_flight() {
     let mut script: Vec<Step> = script().into_iter().filter(|step| !matches!(step, Seal)).collect();
     script.extend([Seal, Seal, Append(3, 100)]);
     for preallocate in [false, true] {
-        let violations = crash_everywhere(&small(preallocate), &script, true, 4, false);
+        let violations = crash_everywhere(&small(preallocate), &script, true, scaled(1, 4), false);
         assert!(violations.is_empty(), "{violations:#?}");
     }
 }
@@ -271,9 +271,9 @@ fn nothing_acknowledged_is_lost_in_random_scripts() {
 
 #[test]
 fn skipped_syncs_are_caught() {
-    let violations = crash_everywhere(&small(false), &script(), false, 4, true);
+    let violations = crash_everywhere(&small(false), &script(), false, scaled(1, 4), true);
     assert!(
-        violations.len() > 20,
+        violations.len() > scaled(4, 20),
         "only {} violations: the test above proves nothing",
         violations.len()
     );
@@ -285,7 +285,7 @@ fn a_crash_during_recovery_changes_nothing() {
     let states = states(&script);
     let whole = SimDisk::new();
     run(&whole, &options, &script, false);
-    for at in (0..=whole.operations()).step_by(3) {
+    for at in (0..=whole.operations()).step_by(scaled(11, 3)) {
         let disk = SimDisk::new();
         disk.crash_at(at);
         let acknowledged = run(&disk, &options, &script, false);
@@ -316,7 +316,7 @@ fn long_groups_torn_in_any_way_are_cut() {
             let disk = SimDisk::new();
             disk.crash_at(at);
             let acknowledged = run(&disk, &options, &script, false);
-            for seed in 0..40 {
+            for seed in 0..scaled(12, 40) {
                 let image = disk.crash(seed);
                 let (log, recovered) = open(&image, options.clone()).unwrap();
                 check(&log, &states, acknowledged).unwrap();
@@ -333,7 +333,7 @@ fn long_groups_torn_in_any_way_are_cut() {
                 );
             }
         }
-        assert!(cut > 10, "torn tails were seen: {cut}");
+        assert!(cut > scaled(1, 10), "torn tails were seen: {cut}");
     }
 }
 

@@ -10,6 +10,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use scribe_proof::field_index::{Place, RECORD_LENGTH};
 use scribe_proof::hash::Hash;
 use scribe_proof::order::{MemoryRun, Record, runs};
+use scribe_scale::scaled;
 
 use super::*;
 use crate::compress::format::{decompress, is_compressed};
@@ -221,7 +222,7 @@ fn power_cut_at_any_step_gives_no_wrong_state_and_keeps_no_record() {
     let events = Events::default();
     events.erase(9_300, [1, 4_000, 9_001]);
     let (before, after) = (events.roots(9_300), events.roots(9_301));
-    for operation in 0..200 {
+    for operation in (0..200).step_by(scaled(3, 1)) {
         let (events, disk) = (Events::default(), SimDisk::new());
         let sorter = open(&disk);
         events.sorted(&sorter, 9_300).unwrap();
