@@ -7,9 +7,9 @@ use std::fs;
 
 use super::TARGETS;
 
-/// `directory` opens a ledger, with its threads, for every input, and `kind_input` reads each input as every kind.
+/// A short run changes each input in fewer ways. `directory` always does, because it opens a ledger for every input.
 fn is_thinned(name: &str) -> bool {
-    name == "directory" || (name == "kind_input" && scribe_scale::scaled(true, false))
+    name == "directory" || scribe_scale::scaled(true, false)
 }
 
 /// One test for each, so that they run beside each other.
