@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use scribe_scale::scaled;
+use scribe_scale::{scaled, variants};
 #[derive(Debug, Clone)]
 enum Step {
     /// Number of frames, and private bytes of each.
@@ -262,7 +262,7 @@ fn nothing_acknowledged_is_lost_in_random_scripts() {
     let count = std::env::var("SCRIBE_CRASH_SCRIPTS").ok().and_then(|count| count.parse().ok());
     for seed in 0..count.unwrap_or(scaled(1, 3)) {
         let script = random_script(seed);
-        for (preallocate, pipelined) in [(false, false), (true, false), (true, true)] {
+        for (preallocate, pipelined) in variants(2, [(false, false), (true, false), (true, true)]) {
             let violations = crash_everywhere(&small(preallocate), &script, pipelined, 2, false);
             assert!(violations.is_empty(), "script {seed}, {script:?}: {violations:#?}");
         }
