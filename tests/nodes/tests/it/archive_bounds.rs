@@ -46,7 +46,7 @@ async fn leader_of_many_segments(store: &Arc<dyn ObjectStore>) -> TestCluster {
     let leader = cluster.node(1);
     while leader.sealed_segments() < 25 {
         leader
-            .append(put(&leader.base().applied_size().to_string(), &"v".repeat(15_000)))
+            .append(put(&leader.base().applied_size().to_string(), &"v".repeat(30_000)))
             .await
             .unwrap();
     }

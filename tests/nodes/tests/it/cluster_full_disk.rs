@@ -81,8 +81,8 @@ async fn follower_with_a_full_disk_returns_when_there_is_space() {
         })
     })
     .await;
-    for number in 0..100 {
-        let write = put(&format!("later {number}"), "value");
+    for number in 0..5 {
+        let write = put(&format!("later {number}"), &"x".repeat(4_096));
         cluster.node(leader).append(write).await.unwrap();
     }
     let refused = cluster.node(SMALL).append(put("through it", "v")).await;
@@ -92,7 +92,7 @@ async fn follower_with_a_full_disk_returns_when_there_is_space() {
     std::fs::remove_file(filler).unwrap();
     cluster.start(SMALL).await;
     let (size, _) = cluster.same_everywhere().await;
-    assert!(size.get() > 100 + written);
+    assert!(size.get() > 5 + written);
     check_log(cluster.node(SMALL), size.get()).await;
     drop(cluster);
     drop(disk);

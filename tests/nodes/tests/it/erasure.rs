@@ -35,9 +35,9 @@ fn refused() -> Write {
 async fn fill(node: &Node, segments: usize) {
     node.append(refused()).await.unwrap_err();
     let mut round = 0;
-    while node.sealed_segments() < segments || round % 8 != 1 {
+    while node.sealed_segments() < segments || round % 4 != 1 {
         round += 1;
-        node.append(keyed(&format!("bob/{round}"), &format!("{round:>9000}"))).await.unwrap();
+        node.append(keyed(&format!("bob/{round}"), &format!("{round:>20000}"))).await.unwrap();
         node.append(keyed(&format!("ada/{round}"), &format!("{MARKER} {round}"))).await.unwrap();
         let operations =
             vec![Operation::put("ada/both", MARKER), Operation::put("adam", format!("{round}"))];
@@ -165,7 +165,7 @@ async fn bytes_go_from_members_archive_and_copy_and_nothing_else_does() {
     let node = cluster.node(1);
     assert_eq!(node.append(keyed("ada/1", &format!("{MARKER} 1"))).await, Err(AppendError::Erased));
     assert!(matches!(node.append(refused()).await, Err(AppendError::ConditionFailed { .. })));
-    assert!(node.append(keyed("bob/1", &format!("{:>9000}", 1))).await.unwrap().replayed);
+    assert!(node.append(keyed("bob/1", &format!("{:>20000}", 1))).await.unwrap().replayed);
     let later = node.append(put("ada/1", "a new value")).await.unwrap();
     assert_eq!(node.get("ada/1").await.unwrap().unwrap().value(), "a new value");
     node.components().archiving.wait_archived(later.tree_size).await.unwrap();

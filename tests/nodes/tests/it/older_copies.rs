@@ -1,6 +1,7 @@
 //! Members that are started from an older copy of their directories, and what the other members do then.
 
 use scribe_node::node::{Change, Node};
+use scribe_scale::scaled;
 
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{publish, put};
@@ -141,7 +142,8 @@ async fn meet_a_divergent_leader(meeting: Meeting) {
     }
     let term = |cluster: &TestCluster| cluster.node(copy).health().current_term;
     let term_of_payments = term(&cluster);
-    let payments = Vec::from_iter((0..10).map(|number| format!("payment {number}")));
+    let count: u64 = scaled(4, 10);
+    let payments = Vec::from_iter((0..count).map(|number| format!("payment {number}")));
     for payment in &payments {
         publish(cluster.node(good), payment).await;
     }
@@ -154,14 +156,15 @@ async fn meet_a_divergent_leader(meeting: Meeting) {
         begin_next_term(&cluster).await;
     }
     // A copy whose log is shorter than its floor would stand aside, and leave the divergent history without a majority.
-    for _ in 0..40 {
+    for _ in 0..4 * count {
         publish(cluster.node(copy), "second history").await;
     }
     begin_next_term(&cluster).await;
     // The copy's hello would show the divergence. Nothing is expected of the member that only lags.
     cluster.make_leader(lagging).await;
     let leader = cluster.node(lagging).clone();
-    let is_purged = || leader.consensus().metrics().purged.is_some_and(|last| last > 60);
+    let is_purged =
+        || leader.consensus().metrics().purged.is_some_and(|last| last > 30 + 3 * count);
     while meeting == Meeting::Snapshot && !is_purged() {
         leader.append(put("large", &"v".repeat(15_000))).await.unwrap();
     }
