@@ -10,10 +10,14 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
+use axum::Extension;
+use axum::extract::FromRequestParts;
+use axum::extract::rejection::ExtensionRejection;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
+use http::request::Parts;
 use scribe_client::Token;
 use scribe_client::token::without_tokens;
 use scribe_client::wire::{Principal, Public};
@@ -135,6 +139,15 @@ enum Who {
         /// Only for a JWT.
         signed_in: Option<Arc<SignedIn>>,
     },
+}
+
+/// The server has identified the caller before it routes the request.
+impl<S: Send + Sync> FromRequestParts<S> for Caller {
+    type Rejection = ExtensionRejection;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Self::Rejection> {
+        Ok(Extension::<Caller>::from_request_parts(parts, state).await?.0)
+    }
 }
 
 impl Caller {

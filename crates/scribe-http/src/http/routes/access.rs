@@ -2,7 +2,6 @@
 
 use std::net::IpAddr;
 
-use axum::Extension;
 use axum::extract::{Request, State};
 use http::StatusCode;
 use scribe_client::wire::{AccessLog, AccessSelf, KnownPrincipal, OwnIdentity, SignInProviders};
@@ -49,11 +48,7 @@ fn is_for_others(address: &str) -> bool {
 }
 
 /// `POST /v1/access`
-pub(crate) async fn change(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    request: Request,
-) -> Reply {
+pub(crate) async fn change(State(app): State<App>, caller: Caller, request: Request) -> Reply {
     let (asked, uid) = read_change(&app, &caller, request).await?;
     Ok(fresh(json_with_status(StatusCode::CREATED, &app.node.change_access(asked, uid).await?)))
 }
@@ -61,7 +56,7 @@ pub(crate) async fn change(
 /// `POST /v1/access/issuers`
 pub(crate) async fn change_issuers(
     State(app): State<App>,
-    Extension(caller): Extension<Caller>,
+    caller: Caller,
     request: Request,
 ) -> Reply {
     let (asked, uid) = read_change(&app, &caller, request).await?;
@@ -112,7 +107,7 @@ pub(crate) async fn log(State(app): State<App>, operator: Operator) -> Reply {
 }
 
 /// `GET /v1/access/self`
-pub(crate) async fn own(Extension(caller): Extension<Caller>) -> Reply {
+pub(crate) async fn own(caller: Caller) -> Reply {
     let principal = caller
         .principal()
         .map(|(id, principal)| KnownPrincipal { id, principal: principal.clone() });

@@ -1,7 +1,6 @@
 //! `GET /v1/answer`: what is the latest version of a key, which versions does it have, which keys are there. Each answer
 //! has its proof, *as of* a size of the ledger.
 
-use axum::Extension;
 use axum::extract::{Request, State};
 use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE};
 use http::{HeaderValue, Response};
@@ -27,7 +26,7 @@ const STATES_RETRY_MS: u64 = 3_600_000;
 /// `GET /v1/answer?proves=latest&key=` · `proves=history&key=&since=` · `proves=list&prefix=` or `&start=&end=`
 pub(crate) async fn answer(
     State(app): State<App>,
-    Extension(caller): Extension<Caller>,
+    caller: Caller,
     request: Request,
 ) -> Result<Response<ReplyBody>, ApiError> {
     let query = Query::of(&request)?;

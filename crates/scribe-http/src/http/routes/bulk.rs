@@ -21,7 +21,6 @@ mod results;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Extension;
 use axum::body::{Body, HttpBody as _};
 use axum::extract::{Request, State};
 use bytes::Bytes;
@@ -66,11 +65,7 @@ const QUICK_GROUP: Duration = Duration::from_millis(700);
 /// How long the rest of a stopped upload is read and discarded.
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(crate) async fn upload(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    request: Request,
-) -> Reply {
+pub(crate) async fn upload(State(app): State<App>, caller: Caller, request: Request) -> Reply {
     query::refuse_encoding(request.headers())?;
     if request.headers().contains_key(HEADER_IDEMPOTENCY_KEY) {
         return Err(ApiError::invalid_argument(

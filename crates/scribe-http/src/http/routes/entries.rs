@@ -1,6 +1,5 @@
 //! `GET /v1/entries/{index}` and `GET /v1/entries`: the ledger in order. For uploads see [`super::bulk`].
 
-use axum::Extension;
 use axum::extract::{Request, State};
 use bytes::Bytes;
 use http::HeaderValue;
@@ -56,11 +55,7 @@ fn check_reader(app: &App, caller: &Caller, entry: &Entry) -> Result<(), ApiErro
 }
 
 /// `GET /v1/entries/{index}`
-pub(crate) async fn entry(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    request: Request,
-) -> Reply {
+pub(crate) async fn entry(State(app): State<App>, caller: Caller, request: Request) -> Reply {
     let query = Query::of(&request)?;
     let raw = query.flag("raw")?;
     let text = request.uri().path().rsplit('/').next().unwrap_or_default();
@@ -124,11 +119,7 @@ fn with_values_of(
 }
 
 /// `GET /v1/entries`
-pub(crate) async fn page(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    request: Request,
-) -> Reply {
+pub(crate) async fn page(State(app): State<App>, caller: Caller, request: Request) -> Reply {
     let query = Query::of(&request)?;
     let values_below = query.text("values_below")?;
     match values_below {

@@ -2,7 +2,6 @@
 
 mod order;
 
-use axum::Extension;
 use axum::extract::{Request, State};
 use http::StatusCode;
 use scribe_client::wire::{
@@ -108,7 +107,7 @@ pub(super) fn view(erasures: &Erasures, logged: &Logged) -> ErasureView {
 /// `POST /v1/erasures`
 pub(crate) async fn order(
     State(app): State<App>,
-    Extension(caller): Extension<Caller>,
+    caller: Caller,
     operator: Result<Operator, ApiError>,
     request: Request,
 ) -> Reply {
@@ -191,11 +190,7 @@ async fn check_principal(app: &App, caller: &Caller, what: &Order) -> Result<(),
 }
 
 /// `GET /v1/erasures?from=&limit=&action=`
-pub(crate) async fn list(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    request: Request,
-) -> Reply {
+pub(crate) async fn list(State(app): State<App>, caller: Caller, request: Request) -> Reply {
     let query = Query::of(&request)?;
     let (from, limit) = (LeafIndex::new(query.number("from")?.unwrap_or(0)), query.limit()?);
     let action = query.text("action")?.map(ErasureAction::from);
@@ -259,11 +254,7 @@ async fn find(
 }
 
 /// `GET /v1/erasures/{index}`
-pub(crate) async fn one(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    request: Request,
-) -> Reply {
+pub(crate) async fn one(State(app): State<App>, caller: Caller, request: Request) -> Reply {
     let (mut view, erases) = find(&app, &caller, &request.map(drop)).await?;
     if view.state == ErasureState::Requested {
         let requests = app.node.components().erasing.requests_with(LeafIndex::new(view.index));
@@ -296,11 +287,7 @@ pub(crate) async fn one(
 }
 
 /// `GET /v1/erasures/{index}/receipt`
-pub(crate) async fn receipt(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    request: Request,
-) -> Reply {
+pub(crate) async fn receipt(State(app): State<App>, caller: Caller, request: Request) -> Reply {
     let request = request.map(drop);
     let index = LeafIndex::new(find(&app, &caller, &request).await?.0.index);
     match app.node.base().read_entry(index).await? {

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
-use axum::Extension;
-use axum::extract::{Request, State};
+use axum::RequestExt as _;
+use axum::extract::rejection::ExtensionRejection;
+use axum::extract::{FromRequestParts, Request};
 use http::HeaderMap;
+use http::request::Parts;
 use scribe_client::ErrorCode;
 use scribe_client::wire::{ErasureRunsRequest, ForgetRequest, OrderFileRequest, OrderRequest};
 use scribe_proof::erasure::Erasure;
@@ -42,32 +44,38 @@ impl Visibility for Caller {
 
 /// One request to these routes.
 #[derive(Clone)]
-struct Exchange {
+pub(crate) struct Exchange {
     app: App,
     caller: Caller,
     fields: HeaderMap,
     of_order: OrderCaller,
 }
 
-impl Exchange {
-    fn new(app: App, caller: Caller, request: &Request) -> Exchange {
+impl FromRequestParts<App> for Exchange {
+    type Rejection = ExtensionRejection;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Self::Rejection> {
+        let caller = Caller::from_request_parts(parts, app).await?;
         let of_order = OrderCaller {
-            writer: caller.writer(&app),
+            writer: caller.writer(app),
             visibility: Arc::new(caller.clone()),
             progress: Arc::default(),
         };
-        Exchange { app, caller, fields: request.headers().clone(), of_order }
+        Ok(Exchange { app: app.clone(), caller, fields: parts.headers.clone(), of_order })
     }
+}
 
+impl Exchange {
     /// Reads the body of an operator, or of a principal with some permission to erase. The node checks the keys.
     async fn read<T: DeserializeOwned + Send + 'static>(
         &mut self,
-        operator: Result<Operator, ApiError>,
-        request: Request,
+        mut request: Request,
         length_max: usize,
     ) -> Result<T, ApiError> {
         let app = &self.app;
-        let operator = if self.caller.principal().is_some() { None } else { Some(operator?) };
+        let is_principal = self.caller.principal().is_some();
+        let operator =
+            if is_principal { None } else { Some(request.extract_parts::<Operator>().await?) };
         let body = read_json(app, request, length_max).await?;
         if let Some(operator) = operator {
             operator.confirm(app).await?;
@@ -116,14 +124,8 @@ impl Exchange {
 }
 
 /// `POST /v1/erasures/plans`
-pub(crate) async fn plan(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    operator: Result<Operator, ApiError>,
-    request: Request,
-) -> Reply {
-    let mut exchange = Exchange::new(app, caller, &request);
-    let asked: ForgetRequest = exchange.read(operator, request, REQUEST_LENGTH_MAX).await?;
+pub(crate) async fn plan(mut exchange: Exchange, request: Request) -> Reply {
+    let asked: ForgetRequest = exchange.read(request, REQUEST_LENGTH_MAX).await?;
     exchange.expect_readable(&asked)?;
     let work = |it: Exchange| async move {
         let mut plan = it
@@ -141,15 +143,8 @@ pub(crate) async fn plan(
 }
 
 /// `POST /v1/erasures/orders`
-pub(crate) async fn order(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    operator: Result<Operator, ApiError>,
-    request: Request,
-) -> Reply {
-    let mut exchange = Exchange::new(app, caller, &request);
-    let asked: OrderRequest =
-        exchange.read(operator, request, limits::JSON_BODY_LENGTH_MAX).await?;
+pub(crate) async fn order(mut exchange: Exchange, request: Request) -> Reply {
+    let asked: OrderRequest = exchange.read(request, limits::JSON_BODY_LENGTH_MAX).await?;
     let work = |it: Exchange| async move {
         it.app.node.components().erasing.send_order(asked, &it.of_order).await.map_err(failed)
     };
@@ -166,14 +161,9 @@ fn failed(OrderFailure { cause, has_written }: OrderFailure) -> ApiError {
 }
 
 /// `GET /v1/erasures/orders/{reference}`
-pub(crate) async fn status(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    request: Request,
-) -> Reply {
+pub(crate) async fn status(exchange: Exchange, request: Request) -> Reply {
     // No character of a reference needs an escape.
     let reference = request.uri().path().rsplit('/').next().unwrap_or_default().to_owned();
-    let exchange = Exchange::new(app, caller, &request);
     let work = |it: Exchange| async move {
         it.if_still_allowed(
             it.app.node.components().erasing.order_status(&reference, &it.of_order).await,
@@ -184,27 +174,16 @@ pub(crate) async fn status(
 }
 
 /// `GET /v1/erasures/orders`
-pub(crate) async fn open_orders(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    request: Request,
-) -> Reply {
+pub(crate) async fn open_orders(exchange: Exchange) -> Reply {
     let work = |it: Exchange| async move {
         it.if_still_allowed(it.app.node.components().erasing.open_orders(&it.of_order).await).await
     };
-    Exchange::new(app, caller, &request).reply(work).await
+    exchange.reply(work).await
 }
 
 /// `POST /v1/erasures/runs`
-pub(crate) async fn runs(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    operator: Result<Operator, ApiError>,
-    request: Request,
-) -> Reply {
-    let mut exchange = Exchange::new(app, caller, &request);
-    let asked: ErasureRunsRequest =
-        exchange.read(operator, request, limits::JSON_BODY_LENGTH_MAX).await?;
+pub(crate) async fn runs(mut exchange: Exchange, request: Request) -> Reply {
+    let asked: ErasureRunsRequest = exchange.read(request, limits::JSON_BODY_LENGTH_MAX).await?;
     let work = |it: Exchange| async move {
         let erasing = &it.app.node.components().erasing;
         it.if_still_allowed(erasing.find_runs(asked, it.of_order.writer).await).await
@@ -213,14 +192,8 @@ pub(crate) async fn runs(
 }
 
 /// `POST /v1/erasures/files`
-pub(crate) async fn file(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    operator: Result<Operator, ApiError>,
-    request: Request,
-) -> Reply {
-    let mut exchange = Exchange::new(app, caller, &request);
-    let asked: OrderFileRequest = exchange.read(operator, request, REQUEST_LENGTH_MAX).await?;
+pub(crate) async fn file(mut exchange: Exchange, request: Request) -> Reply {
+    let asked: OrderFileRequest = exchange.read(request, REQUEST_LENGTH_MAX).await?;
     exchange.expect_readable(&asked.request)?;
     let work = |it: Exchange| async move {
         let node = it.app.node.clone();

@@ -1,6 +1,5 @@
 //! `/health/…` and `/v1/diagnosis`: the state of this node alone. For all nodes see [`super::cluster`].
 
-use axum::Extension;
 use axum::extract::State;
 use http::{Response, StatusCode};
 use scribe_client::wire::{Diagnosis, Health};
@@ -12,13 +11,13 @@ use crate::http::request::caller::Caller;
 use crate::http::request::operator::Operator;
 
 /// `GET /health/live`: the process answers.
-pub(crate) async fn live(State(app): State<App>, Extension(caller): Extension<Caller>) -> Reply {
+pub(crate) async fn live(State(app): State<App>, caller: Caller) -> Reply {
     Ok(health_reply(&shown_to(&caller, health(&app, None))))
 }
 
 /// `GET /health/ready`: the node takes reads and writes. It asks a majority, as a read does: a node cut off from the
 /// others still believes in the last leader.
-pub(crate) async fn ready(State(app): State<App>, Extension(caller): Extension<Caller>) -> Reply {
+pub(crate) async fn ready(State(app): State<App>, caller: Caller) -> Reply {
     let mut found = now(&app);
     if found.reason.is_none() {
         found = health(&app, app.node.components().members.why_behind().await);

@@ -1,6 +1,5 @@
 //! `/v1/indexes`: the field indexes.
 
-use axum::Extension;
 use axum::extract::{Request, State};
 use http::StatusCode;
 use scribe_client::code::ErrorCode;
@@ -72,11 +71,7 @@ pub(super) fn check_names(
 }
 
 /// `GET /v1/indexes`
-pub(crate) async fn list(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    request: Request,
-) -> Reply {
+pub(crate) async fn list(State(app): State<App>, caller: Caller, request: Request) -> Reply {
     let consistency = Query::of(&request)?.consistency()?;
     let mut list = IndexList::default();
     list.tree_size = read_size(&app, None, consistency, request.headers()).await?.get();
@@ -103,7 +98,7 @@ pub(crate) async fn add(State(app): State<App>, operator: Operator, request: Req
 /// `DELETE /v1/indexes?prefix=&field=`
 pub(crate) async fn remove(
     State(app): State<App>,
-    Extension(caller): Extension<Caller>,
+    caller: Caller,
     operator: Operator,
     request: Request,
 ) -> Reply {

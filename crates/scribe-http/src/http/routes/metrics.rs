@@ -2,7 +2,6 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use axum::Extension;
 use axum::extract::State;
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Response};
@@ -73,7 +72,7 @@ async fn add_process(out: &mut Scrape) {
     out.add("process_cpu_seconds_total Processor time", usage.cpu_s);
 }
 
-pub(crate) async fn metrics(State(app): State<App>, Extension(caller): Extension<Caller>) -> Reply {
+pub(crate) async fn metrics(State(app): State<App>, caller: Caller) -> Reply {
     let mut scrape = crate::node::metrics::scrape(&app.node);
     app.metrics.add_to(&mut scrape);
     add_certificates(&mut scrape, &app);

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use axum::Extension;
 use axum::extract::{Request, State};
 use http::HeaderValue;
 use scribe_client::code::ErrorCode;
@@ -34,11 +33,7 @@ struct Wanted {
     own: Option<LeafIndex>,
 }
 
-pub(crate) async fn receipts(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    request: Request,
-) -> Reply {
+pub(crate) async fn receipts(State(app): State<App>, caller: Caller, request: Request) -> Reply {
     let consistency = Query::of(&request)?.consistency()?;
     let fields = request.headers().clone();
     let body = read_json(&app, request, limits::JSON_BODY_LENGTH_MAX).await?;

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use axum::Extension;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use bytes::Bytes;
@@ -58,11 +57,7 @@ pub(crate) async fn read_json(
 }
 
 /// `POST /v1/transactions`
-pub(crate) async fn transaction(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    request: Request,
-) -> Reply {
+pub(crate) async fn transaction(State(app): State<App>, caller: Caller, request: Request) -> Reply {
     let query = Query::of(&request)?;
     let wait = check_wait(&app, query.wait()?)?;
     drop(query);
@@ -137,11 +132,7 @@ pub(crate) async fn transaction(
 }
 
 /// `POST /v1/keys:get`
-pub(crate) async fn keys_get(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    request: Request,
-) -> Reply {
+pub(crate) async fn keys_get(State(app): State<App>, caller: Caller, request: Request) -> Reply {
     let consistency = Query::of(&request)?.consistency()?;
     let fields = request.headers().clone();
     let body = read_json(&app, request, limits::JSON_BODY_LENGTH_MAX).await?;
@@ -208,11 +199,7 @@ fn entries_of(node: &Node, keys: &[Vec<u8>], size: TreeSize) -> Result<Vec<KeyEn
 }
 
 /// `GET /v1/keys`
-pub(crate) async fn list(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    request: Request,
-) -> Reply {
+pub(crate) async fn list(State(app): State<App>, caller: Caller, request: Request) -> Reply {
     let query = Query::of(&request)?;
     let encoding = query.key_encoding()?;
     let prefix = query.key_part("prefix", encoding)?.unwrap_or_default();

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use axum::Extension;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use bytes::Bytes;
@@ -47,11 +46,7 @@ const HEARTBEAT: Duration = Duration::from_secs(15);
 /// Shortest time between two progress events of a filtered watch, except for the one that ends its backlog.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
-pub(crate) async fn watch(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    request: Request,
-) -> Reply {
+pub(crate) async fn watch(State(app): State<App>, caller: Caller, request: Request) -> Reply {
     let query = Query::of(&request)?;
     let filter = Filter::of(&query, &caller)?;
     app.node.connected().map_err(ApiError::unavailable)?;
