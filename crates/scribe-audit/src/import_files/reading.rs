@@ -35,9 +35,7 @@ pub fn read_line(
     }
     if line.last() == Some(&b'\n') {
         line.pop();
-        if line.last() == Some(&b'\r') {
-            line.pop();
-        }
+        line.pop_if(|last| *last == b'\r');
     } else if line.len() > allowed {
         return Err(ImportFileError::LineTooLong(number));
     }

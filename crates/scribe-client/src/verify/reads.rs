@@ -108,10 +108,8 @@ impl VerifyingClient {
             before: None,
         };
         let pages = stream::try_unfold(Some(first), |history| async move {
-            match history {
-                Some(history) => history.page().await.map(Some),
-                None => Ok(None),
-            }
+            let Some(history) = history else { return Ok(None) };
+            history.page().await.map(Some)
         });
         pages.map_ok(|page| stream::iter(page).map(Ok)).try_flatten().boxed()
     }

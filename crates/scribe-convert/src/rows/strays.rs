@@ -104,10 +104,7 @@ impl Strays {
                 "remove this line",
             )
         });
-        match self.total.take_if(|_| filled().count() < self.names.len()) {
-            Some(error) => Err(error),
-            None => Ok(true),
-        }
+        self.total.take_if(|_| filled().count() < self.names.len()).map_or(Ok(true), Err)
     }
 
     /// Whether more than half of the filled cells are distinct names of columns.

@@ -348,10 +348,8 @@ impl Server {
 }
 
 async fn ask(router: &Router, request: Request<Body>) -> Reply {
-    match router.clone().oneshot(request).await {
-        Ok(reply) => Ok(reply.map(ReplyBody::streamed)),
-        Err(never) => match never {},
-    }
+    let Ok(reply) = router.clone().oneshot(request).await;
+    Ok(reply.map(ReplyBody::streamed))
 }
 
 /// Refuses heads over the limits, which are below hyper's own.

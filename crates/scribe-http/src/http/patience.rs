@@ -1,6 +1,7 @@
 //! Deadlines of a connection.
 
 use std::future::poll_fn;
+use std::mem::DropGuard;
 use std::net::IpAddr;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
@@ -199,10 +200,11 @@ impl Watch {
     }
 
     /// Until the guard is dropped, the handler waits for the request's body.
-    pub(crate) fn reading_body(&self) -> ReadingBody<'_> {
+    /// Meanwhile, a body without progress closes the connection.
+    pub(crate) fn reading_body(&self) -> impl Drop {
         self.phase.store(BODY, Relaxed);
         self.deadline_ms.store(self.clock.now() + limits::HTTP_BODY_STALL_MS, Relaxed);
-        ReadingBody(self)
+        DropGuard::new((), move |()| self.busy())
     }
 
     pub(crate) fn bytes_read(&self) {
@@ -250,16 +252,6 @@ impl Watch {
             limits::HTTP_WRITE_STALL_MS - limits::HTTP_WRITE_STALL_WANTED_MS;
         self.large.load(Relaxed)
             && now.saturating_add(LESS_PATIENCE_MS) > self.write_deadline_ms.load(Relaxed)
-    }
-}
-
-/// While it lives, a body without progress closes the connection.
-#[derive(Debug)]
-pub(crate) struct ReadingBody<'a>(&'a Watch);
-
-impl Drop for ReadingBody<'_> {
-    fn drop(&mut self) {
-        self.0.busy();
     }
 }
 

@@ -147,10 +147,7 @@ impl ClusterFiles {
         let Some(text) = keys::read_private(&path, FILE_LENGTH_MAX)? else {
             return Ok(None);
         };
-        match Self::parse(dir, &text) {
-            Ok(files) => Ok(Some(files)),
-            Err(rule) => Err(FilesError::Damaged { path, rule }),
-        }
+        Self::parse(dir, &text).map(Some).map_err(|rule| FilesError::Damaged { path, rule })
     }
 
     /// Reads the text of [`CLUSTER_FILE`]; the error is the rule it breaks.

@@ -4,6 +4,7 @@
 //! uses an address that it was told until then. A wrong one does no harm: TLS checks the certificate.
 
 use std::collections::BTreeMap;
+use std::mem::DropGuard;
 use std::sync::{Arc, OnceLock};
 
 use openraft::RaftMetrics;
@@ -35,15 +36,6 @@ pub(crate) struct Addresses {
     sender: Arc<RwLock<Option<(NodeId, PeerAddress)>>>,
 }
 
-/// Forgets the sender of a snapshot when it is dropped.
-pub(super) struct Sender<'a>(&'a Addresses);
-
-impl Drop for Sender<'_> {
-    fn drop(&mut self) {
-        *self.0.sender.write() = None;
-    }
-}
-
 impl Addresses {
     /// Sets the metrics, which exist only after the network was made.
     pub(super) fn follow(&self, metrics: Metrics) {
@@ -68,10 +60,10 @@ impl Addresses {
         self.of_sender(id).or_else(|| choose(believed, replicated, begun))
     }
 
-    /// Knows a leader while this node receives its snapshot.
-    pub(super) fn receive_from(&self, id: NodeId, raft_addr: String) -> Sender<'_> {
+    /// Knows a leader while this node receives its snapshot, and forgets it when the result is dropped.
+    pub(super) fn receive_from(&self, id: NodeId, raft_addr: String) -> impl Drop {
         *self.sender.write() = Some((id, PeerAddress { raft_addr, http_addr: String::new() }));
-        Sender(self)
+        DropGuard::new((), move |()| *self.sender.write() = None)
     }
 
     pub(super) fn of_sender(&self, id: NodeId) -> Option<PeerAddress> {

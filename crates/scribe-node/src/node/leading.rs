@@ -218,10 +218,9 @@ impl Node {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             let status = self.inner.members.ask_status(id).await;
-            if status.is_ok_and(|status| !status.leaving) {
-                continue;
+            if !status.is_ok_and(|status| !status.leaving) {
+                return;
             }
-            return;
         }
     }
 }

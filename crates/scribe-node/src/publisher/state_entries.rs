@@ -5,6 +5,7 @@
 //! majority's signatures.
 
 use std::io;
+use std::mem::DropGuard;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,21 +43,11 @@ pub(super) enum Ending {
     OtherState,
 }
 
-/// While this lives, the next tree head ends with the newest system entry. It must end also after an error or a
+/// While the result lives, the next tree head ends with the newest system entry. It must end also after an error or a
 /// time-out: the voters may sign larger tree heads under another leader, and would refuse this one from then on.
-struct WritingState<'a>(&'a Shared);
-
-impl<'a> WritingState<'a> {
-    fn begin(shared: &'a Shared, subject: &Subject) -> Self {
-        *shared.state_behind.lock() = Some((shared.store.applied_size(), subject.id()));
-        Self(shared)
-    }
-}
-
-impl Drop for WritingState<'_> {
-    fn drop(&mut self) {
-        *self.0.state_behind.lock() = None;
-    }
+fn writing_state(shared: &Shared, subject: &Subject) -> impl Drop {
+    *shared.state_behind.lock() = Some((shared.store.applied_size(), subject.id()));
+    DropGuard::new((), move |()| *shared.state_behind.lock() = None)
 }
 
 impl Publisher {
@@ -143,7 +134,7 @@ impl Publisher {
         write: impl Future<Output = Result<TreeSize, StateEntryError>>,
     ) -> Result<Arc<Published>, StateEntryError> {
         // Before the write: other clients may ask for a checkpoint as soon as the entry is applied.
-        let _writing = WritingState::begin(&self.shared, subject);
+        let _writing = writing_state(&self.shared, subject);
         let size = write.await?;
         // Crash here: a state entry that no checkpoint ends with. It means nothing.
         let waited = self.wait(size, Duration::from_millis(limits::PUBLISH_WAIT_MS)).await;

@@ -130,10 +130,8 @@ impl Forwarder {
                 };
                 taken.extend(left_over.take());
                 if taken.is_empty() {
-                    match receiver.recv().await {
-                        Some(item) => taken.push(item),
-                        None => return,
-                    }
+                    let Some(item) = receiver.recv().await else { return };
+                    taken.push(item);
                 }
                 let mut bytes: usize =
                     taken.iter().map(|item| item.attempt.job.byte_length()).sum();

@@ -1,24 +1,17 @@
 //! Lets a read find out that it needs the archive, before it waits for it.
 
 use std::cell::Cell;
+use std::mem::DropGuard;
 
 thread_local! {
     /// While this thread must not wait: whether it has asked for the archive.
     static HAS_ASKED: Cell<Option<bool>> = const { Cell::new(None) };
 }
 
-/// Ends the rule for this thread, also after a panic.
-struct LocalRead;
-
-impl Drop for LocalRead {
-    fn drop(&mut self) {
-        HAS_ASKED.set(None);
-    }
-}
-
 /// Runs a read on this thread as if the archive were unreachable. Returns `None` if the read has asked for it.
 pub fn without_archive<T>(read: impl FnOnce() -> T) -> Option<T> {
-    let _local = LocalRead;
+    // Ends the rule for this thread, also after a panic.
+    let _local = DropGuard::new((), |()| HAS_ASKED.set(None));
     HAS_ASKED.set(Some(false));
     let found = read();
     (HAS_ASKED.get() == Some(false)).then_some(found)

@@ -77,10 +77,7 @@ pub fn create_dir(path: &Path) -> Result<(), KeyError> {
         .mode(0o700)
         .create(path)
         .map_err(KeyError::io("create directory", path))?;
-    match path.canonicalize().ok().as_deref().and_then(Path::parent) {
-        Some(parent) => sync_dir(parent),
-        None => Ok(()),
-    }
+    path.canonicalize().ok().as_deref().and_then(Path::parent).map_or(Ok(()), sync_dir)
 }
 
 pub(super) fn read_key(path: &Path, expected: KeyType) -> Result<Option<SigningKey>, KeyError> {

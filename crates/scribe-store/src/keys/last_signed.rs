@@ -48,10 +48,9 @@ impl LastSigned {
             }
             text => text?,
         };
-        match LastSigned::parse(&text) {
-            Ok(last) => Ok(Some(last)),
-            Err(rule) => Err(KeyError::LastSignedDamaged { path, rule }),
-        }
+        LastSigned::parse(&text)
+            .map(Some)
+            .map_err(|rule| KeyError::LastSignedDamaged { path, rule })
     }
 
     /// Reads the text of the record; the error is the rule it breaks.

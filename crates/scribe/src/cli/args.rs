@@ -153,10 +153,7 @@ pub(crate) fn expect_no_member(config: &Config, hint: &str) -> Result<(), Failur
 
 fn capitalized(text: &str) -> String {
     let mut characters = text.chars();
-    match characters.next() {
-        Some(first) => first.to_uppercase().chain(characters).collect(),
-        None => String::new(),
-    }
+    characters.next().map_or_default(|first| first.to_uppercase().chain(characters).collect())
 }
 
 #[derive(Debug, Args)]

@@ -88,10 +88,8 @@ pub(crate) async fn run(mut arguments: Arguments) -> Result<(), Failure> {
             output.print(format_args!("{}\t{}", version.index, show_key(&key)), version)?;
         }
         // A page without keys may have had only tombstones.
-        request = match page.next {
-            Some(next) => request.cursor(next),
-            None => return Ok(()),
-        };
+        let Some(next) = page.next else { return Ok(()) };
+        request = request.cursor(next);
     }
     say(MORE);
     Ok(())

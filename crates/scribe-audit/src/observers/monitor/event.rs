@@ -120,9 +120,6 @@ impl fmt::Display for Event {
         }
         // The node wrote part of the text, and it may become the subject of a mail.
         write!(f, "{}: {}", self.node, readable::line(&self.message))?;
-        match &self.evidence {
-            Some(path) => write!(f, "; evidence in {}", path.display()),
-            None => Ok(()),
-        }
+        self.evidence.iter().try_for_each(|path| write!(f, "; evidence in {}", path.display()))
     }
 }

@@ -181,9 +181,7 @@ impl Monitor {
         events.extend(self.needs_newer.clone());
         events.extend(self.replaced_key.clone());
         for at in 0..self.nodes.len() {
-            if let Some(stale) = self.staleness(at).await {
-                events.push(stale);
-            }
+            events.extend(self.staleness(at).await);
         }
         Ok(events)
     }

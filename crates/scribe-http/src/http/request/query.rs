@@ -359,13 +359,9 @@ pub(crate) fn has_min_index(fields: &HeaderMap) -> bool {
 }
 
 pub(crate) fn min_index(fields: &HeaderMap) -> Result<Option<LeafIndex>, ApiError> {
-    match fields.get(headers::SCRIBE_MIN_INDEX) {
-        None => Ok(None),
-        Some(value) => {
-            let text = value.to_str().unwrap_or("");
-            parse_number("Scribe-Min-Index", text).map(|index| Some(LeafIndex::new(index)))
-        }
-    }
+    let Some(value) = fields.get(headers::SCRIBE_MIN_INDEX) else { return Ok(None) };
+    let text = value.to_str().unwrap_or("");
+    parse_number("Scribe-Min-Index", text).map(|index| Some(LeafIndex::new(index)))
 }
 
 /// The headers of a write.
@@ -468,12 +464,9 @@ fn once<'a>(
 }
 
 fn metadata_text(name: &HeaderName, value: &HeaderValue) -> Result<String, ApiError> {
-    match std::str::from_utf8(value.as_bytes()) {
-        Ok(text) => Ok(text.to_owned()),
-        Err(_) => {
-            Err(ApiError::new(ErrorCode::MetadataInvalid, format!("header {name} is not UTF-8")))
-        }
-    }
+    String::from_utf8(value.as_bytes().to_vec()).map_err(|_| {
+        ApiError::new(ErrorCode::MetadataInvalid, format!("header {name} is not UTF-8"))
+    })
 }
 
 /// Refuses an encoded body: the ledger keeps bodies as they are.
@@ -507,15 +500,12 @@ pub(crate) fn idempotency_key(fields: &HeaderMap) -> Result<Option<String>, ApiE
 }
 
 fn parse_idempotency_key(value: &HeaderValue) -> Result<String, ApiError> {
-    match value.to_str() {
-        Ok(text) => {
-            check_idempotency_key(text)?;
-            Ok(text.to_owned())
-        }
-        Err(_) => Err(ApiError::invalid_argument(
+    let text = value.to_str().map_err(|_| {
+        ApiError::invalid_argument(
             "Idempotency-Key has other bytes than visible ASCII characters and spaces",
-        )),
-    }
+        )
+    })?;
+    check_idempotency_key(text).map(|()| text.to_owned())
 }
 
 /// # Errors

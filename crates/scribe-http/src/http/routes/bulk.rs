@@ -508,10 +508,8 @@ async fn submit(
 /// The rule that the line breaks.
 pub fn check_line(line: &Bytes) -> Result<(), String> {
     let operation = BulkLine::parse(line).map_err(|error| error.to_string())?;
-    match write_of(line, operation, limits::VALUE_LENGTH_DEFAULT_MAX, Writer::Anyone) {
-        Ok(_) => Ok(()),
-        Err(error) => Err(error.into_problem().detail),
-    }
+    let write = write_of(line, operation, limits::VALUE_LENGTH_DEFAULT_MAX, Writer::Anyone);
+    write.map(drop).map_err(|error| error.into_problem().detail)
 }
 
 /// Reads the write from a line. Key and value share the line's bytes if they are literal.

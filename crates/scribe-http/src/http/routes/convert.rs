@@ -1,5 +1,7 @@
 //! Converts between the node's types and the wire types. Decides nothing about the ledger.
 
+use core::fmt::NumBuffer;
+
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
 use scribe_client::wire::bytes::{to_base64, to_members};
@@ -153,18 +155,8 @@ pub(crate) fn write_appended_members(out: &mut Vec<u8>, appended: &Appended) {
     }
 }
 
-pub(crate) fn write_number(out: &mut Vec<u8>, mut number: u64) {
-    let mut digits = [0_u8; 20];
-    let mut at = digits.len();
-    loop {
-        at -= 1;
-        digits[at] = b'0' + (number % 10) as u8;
-        number /= 10;
-        if number == 0 {
-            break;
-        }
-    }
-    out.extend_from_slice(&digits[at..]);
+pub(crate) fn write_number(out: &mut Vec<u8>, number: u64) {
+    out.extend_from_slice(number.format_into(&mut NumBuffer::new()).as_bytes());
 }
 
 pub(crate) fn write_hex(out: &mut Vec<u8>, hash: &Hash) {

@@ -191,10 +191,7 @@ impl HttpTls {
             }
             acceptor.accept(stream).await
         };
-        match tokio::time::timeout(deadline, accepted).await {
-            Ok(accepted) => accepted,
-            Err(_) => Err(io::ErrorKind::TimedOut.into()),
-        }
+        tokio::time::timeout(deadline, accepted).await.map_err(|_| io::ErrorKind::TimedOut)?
     }
 }
 

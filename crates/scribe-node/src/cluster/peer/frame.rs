@@ -331,10 +331,7 @@ pub(crate) fn handshake_frame(role: Role, body: &[u8]) -> Bytes {
 }
 
 pub(crate) fn put_error(code: u16, text: &str) -> Bytes {
-    let mut end = text.len().min(ERROR_TEXT_MAX);
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
+    let end = text.floor_char_boundary(ERROR_TEXT_MAX);
     let mut out = BytesMut::with_capacity(2 + end);
     out.put_u16(code);
     out.put_slice(&text.as_bytes()[..end]);

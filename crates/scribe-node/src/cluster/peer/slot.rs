@@ -86,10 +86,9 @@ impl Slot {
         patience: Patience,
     ) -> Result<Arc<Connection>, CallError> {
         loop {
-            let mut attempt = match self.step(target, &dial) {
-                Ok(Step::Ready(connection)) => return Ok(connection),
-                Ok(Step::Wait(attempt)) => attempt,
-                Err(error) => return Err(error),
+            let mut attempt = match self.step(target, &dial)? {
+                Step::Ready(connection) => return Ok(connection),
+                Step::Wait(attempt) => attempt,
             };
             // An error, too, means that the attempt is over.
             if patience.wait(attempt.changed()).await.is_none() {

@@ -205,10 +205,7 @@ impl ConsensusNode {
         if let Some(other) = answer.other_leader {
             return Err(ConsensusError::NotLeader { leader: Some(other).filter(|id| *id != 0) });
         }
-        match answer.log_id {
-            Some(read) => Ok(LogId::new(read.term, read.index)),
-            None => Err(ConsensusError::NoQuorum),
-        }
+        answer.log_id.map(|read| LogId::new(read.term, read.index)).ok_or(ConsensusError::NoQuorum)
     }
 
     /// Calls a peer at the address this node uses for it.

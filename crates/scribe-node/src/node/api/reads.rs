@@ -46,10 +46,7 @@ impl Node {
     /// The newest version of a key among the first `at` leaves, which may be a tombstone.
     pub fn latest(&self, key: &[u8], at: TreeSize) -> Result<Option<Entry>, ReadError> {
         self.base().within(at)?;
-        match self.base().store.latest(key, at)? {
-            Some(version) => Ok(Some(self.load(&version)?)),
-            None => Ok(None),
-        }
+        self.base().store.latest(key, at)?.map(|version| self.load(&version)).transpose()
     }
 
     /// As [`Self::version`]. Waits for the disk on another thread.
@@ -66,10 +63,7 @@ impl Node {
 
     /// The version of a key at exactly this leaf index, if the entry there has this key.
     pub fn version(&self, key: &[u8], index: LeafIndex) -> Result<Option<Entry>, ReadError> {
-        match self.base().store.is_version(key, index)? {
-            Some(version) => Ok(Some(self.load(&version)?)),
-            None => Ok(None),
-        }
+        self.base().store.is_version(key, index)?.map(|version| self.load(&version)).transpose()
     }
 
     /// Versions of a key below tree size `below`, newest first.

@@ -1,6 +1,7 @@
 //! Memory that all clients together can make the node use. One principal gets half of it at most.
 
 use std::collections::HashMap;
+use std::mem::DropGuard;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
@@ -70,7 +71,9 @@ impl Budget {
         if let Some(share) = self.reserve_now(length) {
             return Ok(share);
         }
-        let _waiting = Waiting::new(&self.waiting);
+        // A waiting request counts until it has a share or gives up.
+        self.waiting.fetch_add(1, Relaxed);
+        let _waiting = DropGuard::new((), |()| _ = self.waiting.fetch_sub(1, Relaxed));
         let wait = Duration::from_millis(limits::HTTP_MEMORY_WAIT_MS);
         let share = Arc::clone(&self.units).acquire_many_owned(self.units_of(length));
         match tokio::time::timeout(wait, share).await {
@@ -167,22 +170,6 @@ pub struct NoMemory(String);
 pub fn shrink(portion: &mut Portion, length: usize) {
     if let Some(permits) = portion {
         permits.keep(length.div_ceil(BUDGET_UNIT));
-    }
-}
-
-/// Counts a waiting request until it has a share or gives up.
-struct Waiting<'a>(&'a AtomicUsize);
-
-impl Waiting<'_> {
-    fn new(count: &AtomicUsize) -> Waiting<'_> {
-        count.fetch_add(1, Relaxed);
-        Waiting(count)
-    }
-}
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Relaxed);
     }
 }
 

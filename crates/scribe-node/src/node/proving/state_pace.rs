@@ -1,5 +1,6 @@
 //! When the leader may begin the next state. Each state is an entry, and costs each voter a sort.
 
+use std::mem::DropGuard;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -43,15 +44,13 @@ impl StatePace {
 #[derive(Debug, Default)]
 pub(crate) struct StateInWork(Mutex<Option<Range<Instant>>>);
 
-/// Dropped when the state is made or given up.
-pub(crate) struct Making<'a>(&'a StateInWork);
-
 impl StateInWork {
-    pub(crate) fn begin(&self, now: Instant) -> Making<'_> {
+    /// Drop the result when the state is made or given up.
+    pub(crate) fn begin(&self, now: Instant) -> impl Drop {
         let mut slow = self.0.lock();
         let repaid = slow.as_ref().map_or(now, |last| last.start + 2 * (last.end - last.start));
         *slow = Some(repaid.max(now + SLOW.start)..now + SLOW.end);
-        Making(self)
+        DropGuard::new((), move |()| self.end(Instant::now()))
     }
 
     fn end(&self, now: Instant) {
@@ -63,12 +62,6 @@ impl StateInWork {
     /// Whether uploads should give way to it.
     pub(crate) fn is_slow(&self, now: Instant) -> bool {
         self.0.lock().as_ref().is_some_and(|slow| slow.contains(&now))
-    }
-}
-
-impl Drop for Making<'_> {
-    fn drop(&mut self) {
-        self.0.end(Instant::now());
     }
 }
 

@@ -645,10 +645,7 @@ async fn open(
         // Before the first file is written, so that `scribe restore` finds the directory empty.
         expect_available_archive(options, own).await?;
     }
-    let signed = match &files {
-        Some(files) => files.signed_here()?,
-        None => None,
-    };
+    let signed = files.as_ref().map_or(Ok(None), |files| files.signed_here())?;
     let resync = files.is_some().then(|| {
         let signed = signed.as_ref().map_or(TreeSize::EMPTY, |last| last.size);
         RestoreRule { signed, others_can_lead }

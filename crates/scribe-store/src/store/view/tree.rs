@@ -99,10 +99,8 @@ impl TreeFiles {
     pub fn agrees(&self, size: TreeSize, root: &Hash) -> io::Result<bool> {
         for level in 0..=LEVEL_MAX {
             let needed = level_length(level, size) * HASH_LENGTH;
-            let length = match self.files.read().get(usize::from(level)) {
-                Some(file) => file.len()?,
-                None => 0,
-            };
+            let length =
+                self.files.read().get(usize::from(level)).map_or(Ok(0), |file| file.len())?;
             if length < needed {
                 return Ok(false);
             }

@@ -87,10 +87,8 @@ pub(crate) fn resolve(
     variables: &BTreeMap<String, String>,
     file: Option<(&Path, &str)>,
 ) -> Result<Config, ConfigError> {
-    let from_file = match file {
-        Some((path, text)) => parse_file(path, text)?,
-        None => BTreeMap::new(),
-    };
+    let from_file =
+        file.map(|(path, text)| parse_file(path, text)).transpose()?.unwrap_or_default();
     let mut resolved = Vec::with_capacity(SETTINGS.len());
     for setting in SETTINGS {
         let (value, source) = if let Some(value) = flags.get(setting.name) {

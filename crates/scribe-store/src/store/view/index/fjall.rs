@@ -208,16 +208,12 @@ impl FjallIndex {
 
 /// The name of an index that is being deleted.
 fn deleting(directory: &Path) -> PathBuf {
-    let mut name = directory.as_os_str().to_owned();
-    name.push(".deleting");
-    name.into()
+    directory.with_added_extension("deleting")
 }
 
 /// The name of an index that is being filled to replace a damaged one.
 fn beside(directory: &Path) -> PathBuf {
-    let mut name = directory.as_os_str().to_owned();
-    name.push(".new");
-    name.into()
+    directory.with_added_extension("new")
 }
 
 fn sync_parent(directory: &Path) -> io::Result<()> {

@@ -35,10 +35,7 @@ impl View {
                 return Ok(view.newest_first().find_map(|open| open.locate(index)));
             }
         }
-        match self.sealed_segment_of(index) {
-            Some(segment) => self.locate_sealed(&segment, index).map(Some),
-            None => Ok(None),
-        }
+        self.sealed_segment_of(index).map(|segment| self.locate_sealed(&segment, index)).transpose()
     }
 
     pub(crate) fn sealed_segment_of(&self, index: LeafIndex) -> Option<SealedSegment> {

@@ -32,10 +32,8 @@ impl View {
         let (goes_on, mut rest) = (kept.is_some(), kept.unwrap_or_default());
         while !page.full() {
             let Some(frame) = rest.frames.front() else {
-                match self.next_frames(&page, goes_on)? {
-                    Some(next) => rest = next,
-                    None => break,
-                }
+                let Some(next) = self.next_frames(&page, goes_on)? else { break };
+                rest = next;
                 continue;
             };
             let leaves = leaves_of(frame);

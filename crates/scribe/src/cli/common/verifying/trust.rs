@@ -40,10 +40,8 @@ pub(crate) fn trust(vkey: Option<&str>, policy: Option<&Path>) -> Result<Option<
     if let Some(path) = policy {
         return Ok(Some(Box::new(read_policy(path)?.1)));
     }
-    match vkey {
-        None => Ok(None),
-        Some(vkey) => Ok(Some(Box::new(read_vkey(vkey)?))),
-    }
+    let Some(vkey) = vkey else { return Ok(None) };
+    Ok(Some(Box::new(read_vkey(vkey)?)))
 }
 
 /// The same as a policy. With `--vkey`, it requires no cosignatures.
