@@ -456,6 +456,11 @@ impl AdminAnswer {
         Self { outcome: admin::REFUSED, text, ..Self::default() }
     }
 
+    /// Adds a next step for the operator.
+    pub fn with_hint(self, hint: impl Into<String>) -> Self {
+        Self { hint: Some(hint.into()), ..self }
+    }
+
     /// The change is not possible now, because of `text`.
     pub fn unavailable(text: String) -> Self {
         Self { outcome: admin::UNAVAILABLE, text, ..Self::default() }

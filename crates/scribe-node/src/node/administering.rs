@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{Inner, Node};
 use crate::cluster::admin::{Admin, Author};
-use crate::cluster::messages::{AdminAnswer, admin};
+use crate::cluster::messages::AdminAnswer;
 use crate::consensus::{ConsensusError, Leadership, NodeId};
 use crate::ledger::level::{Feature, FormatLevel};
 
@@ -55,16 +55,10 @@ impl Node {
                 .filter(|member| member.last_seen.is_none_or(|seen| seen > MAJORITY_TIMEOUT))
                 .map(|member| member.node_id)
                 .collect();
-            return AdminAnswer {
-                outcome: admin::REFUSED,
-                text: format!(
-                    "a majority of the voters must be reachable to change the cluster; not reachable: {silent:?}"
-                ),
-                hint: Some(
-                    "start them again; if they are permanently lost, see docs/cluster.md, A majority is lost".to_owned(),
-                ),
-                ..AdminAnswer::default()
-            };
+            return AdminAnswer::refused(format!(
+                "a majority of the voters must be reachable to change the cluster; not reachable: {silent:?}"
+            ))
+            .with_hint("start them again; if they are permanently lost, see docs/cluster.md, A majority is lost");
         }
         let change = request.name();
         let (node, done) = match request {
@@ -79,15 +73,10 @@ impl Node {
                 return AdminAnswer::unavailable("leadership is being handed over".to_owned());
             }
             Admin::Replace { node_id, by } if node_id == own => {
-                return AdminAnswer {
-                    hint: Some(format!(
-                        "`scribe cluster promote {by}`, then `scribe cluster remove {node_id}`"
-                    )),
-                    ..AdminAnswer::refused(
-                        "the only voter cannot be replaced in one step: no other node can lead"
-                            .to_owned(),
-                    )
-                };
+                let rule = "the only voter cannot be replaced in one step: no other node can lead";
+                return AdminAnswer::refused(rule.to_owned()).with_hint(format!(
+                    "`scribe cluster promote {by}`, then `scribe cluster remove {node_id}`"
+                ));
             }
             Admin::Remove { node_id } => {
                 let answering = members.caught_up_members().await.1;

@@ -74,12 +74,8 @@ impl KeyRotation {
                     ..AdminAnswer::default()
                 }
             }
-            Err(ConsensusError::Refused(text)) => AdminAnswer {
-                hint: Some(
-                    "nothing was changed; `scribe cluster status` shows who is there".to_owned(),
-                ),
-                ..AdminAnswer::refused(text)
-            },
+            Err(ConsensusError::Refused(text)) => AdminAnswer::refused(text)
+                .with_hint("nothing was changed; `scribe cluster status` shows who is there"),
             Err(error) => {
                 AdminAnswer { begun: true, ..AdminAnswer::unavailable(error.to_string()) }
             }

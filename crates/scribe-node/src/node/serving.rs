@@ -91,13 +91,11 @@ impl Handler for Service {
             if ConsensusNode::answers(request.kind) {
                 return consensus.respond(sender, request).await;
             }
-            let Some(inner) = node.upgrade() else {
-                return Err(unavailable("the node is stopping"));
-            };
+            let node = Node::of(&node).ok_or_else(|| unavailable("the node is stopping"))?;
             let Ok(_place) = tree_heads.map(Semaphore::try_acquire_owned).transpose() else {
                 return Err(unavailable("earlier tree heads wait for this node's disk"));
             };
-            answer(&Node { inner }, sender, request).await
+            answer(&node, sender, request).await
         })
     }
 }

@@ -92,11 +92,7 @@ impl HistoryCursor {
 }
 
 fn encode(kind: u8, size: TreeSize, rest: &[u8]) -> String {
-    let mut bytes = Vec::with_capacity(9 + rest.len());
-    bytes.push(kind);
-    bytes.extend_from_slice(&size.get().to_be_bytes());
-    bytes.extend_from_slice(rest);
-    URL_SAFE_NO_PAD.encode(bytes)
+    URL_SAFE_NO_PAD.encode([&[kind][..], &size.get().to_be_bytes(), rest].concat())
 }
 
 fn parse(kind: u8, text: &str) -> Result<(TreeSize, Bytes), ApiError> {

@@ -26,16 +26,12 @@ pub(crate) async fn show(State(app): State<App>, operator: Operator, request: Re
         // Afterwards, so that the outcome covers the rules in the response.
         access.archived = app.node.components().access.confirm_archived().await?;
     }
-    access.server = match &app.options.tls {
+    let (address, tls) = (&app.options.http_addr, app.options.tls.as_ref());
+    access.server = match tls.and_then(|tls| tls.own_ca()) {
+        Some(ca) => format!("https://{address}/#ca={ca}"),
         // Behind a proxy that ends TLS, clients still use TLS.
-        None if is_for_others(&app.options.http_addr) => {
-            format!("https://{}", app.options.http_addr)
-        }
-        None => format!("http://{}", app.options.http_addr),
-        Some(tls) => match tls.own_ca() {
-            None => format!("https://{}", app.options.http_addr),
-            Some(ca) => format!("https://{}/#ca={ca}", app.options.http_addr),
-        },
+        None if tls.is_some() || is_for_others(address) => format!("https://{address}"),
+        None => format!("http://{address}"),
     };
     Ok(fresh(json_reply(&access)))
 }

@@ -17,12 +17,8 @@ use crate::http::request::key_path;
 use crate::node::{Entry, Node, ReadError};
 use crate::sequencer::{Appended, Condition, Operation, TransactionAppended, WriteKind};
 
-pub(crate) fn hex(hash: &Hash) -> HexHash {
-    HexHash(*hash.as_bytes())
-}
-
 pub(crate) fn hexes(hashes: &[Hash]) -> Vec<HexHash> {
-    hashes.iter().map(hex).collect()
+    hashes.iter().copied().map(HexHash::from).collect()
 }
 
 /// How much of an entry is shown.
@@ -43,7 +39,7 @@ impl View {
 /// An entry of an unknown kind is shown as a system entry, with only its hash and raw bytes.
 pub(crate) fn entry(entry: &Entry, view: View) -> EntryView {
     let raw = |bytes: &[u8]| view.raw.then(|| to_base64(bytes));
-    let mut shown = EntryView::new(entry.index.get(), Kind::System, hex(&entry.leaf_hash()));
+    let mut shown = EntryView::new(entry.index.get(), Kind::System, entry.leaf_hash().into());
     shown.leaf_base64 = raw(&entry.leaf);
     shown.salt_base64 = entry.private.as_ref().and_then(|private| raw(&private.salt));
     shown.erased_by = erased_by(entry);
@@ -123,7 +119,7 @@ pub(crate) fn version(node: &Node, entry: &Entry) -> Result<Version, ReadError> 
         timestamp_ms: leaf.map_or(0, |leaf| leaf.timestamp_ms),
         kind: leaf.map_or(Kind::System, |leaf| leaf.kind.into()),
         value_length: entry.value().len() as u64,
-        leaf_hash: hex(&entry.leaf_hash()),
+        leaf_hash: entry.leaf_hash().into(),
         content_type: (!content_type.is_empty()).then_some(content_type),
         author,
         author_base64,
@@ -173,7 +169,7 @@ pub(crate) fn transaction_response(appended: &TransactionAppended) -> wire::Tran
             .map(|entry| TransactionEntry {
                 index: entry.index.get(),
                 timestamp_ms: entry.timestamp_ms,
-                leaf_hash: hex(&entry.leaf_hash),
+                leaf_hash: entry.leaf_hash.into(),
             })
             .collect(),
         tree_size: appended.tree_size.get(),

@@ -604,10 +604,7 @@ async fn find_any(
     match find(app, key, query, fields).await {
         Ok((entry, _)) => Ok(Some(entry)),
         Err(error) => match error.deleted_index() {
-            Some(index) => {
-                let index = LeafIndex::new(index);
-                Ok(app.node.read_version(key, index).await?)
-            }
+            Some(index) => Ok(app.node.read_version(key, LeafIndex::new(index)).await?),
             None => Err(error),
         },
     }

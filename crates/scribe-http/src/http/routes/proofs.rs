@@ -6,7 +6,7 @@ use axum::extract::{Request, State};
 use scribe_client::wire::{ConsistencyProof, InclusionProof};
 use scribe_proof::index::{LeafIndex, TreeSize};
 
-use super::convert::{hex, hexes};
+use super::convert::hexes;
 use crate::http::app::App;
 use crate::http::reply::error::{ApiError, Reply, json_reply};
 use crate::http::request::query::{Parameters, Query};
@@ -28,8 +28,8 @@ pub(crate) async fn inclusion(State(app): State<App>, request: Request) -> Reply
         Ok(InclusionProof {
             index: index.get(),
             tree_size: size.get(),
-            leaf_hash: hex(&leaf_hash),
-            root_hash: hex(&node.base().root_at(size)?),
+            leaf_hash: leaf_hash.into(),
+            root_hash: node.base().root_at(size)?.into(),
             hashes: hexes(&hashes),
         })
     })
@@ -58,8 +58,8 @@ pub(crate) async fn consistency(State(app): State<App>, request: Request) -> Rep
         Ok(ConsistencyProof {
             old_size: old.get(),
             new_size: new.get(),
-            old_root_hash: hex(&node.base().root_at(old)?),
-            new_root_hash: hex(&node.base().root_at(new)?),
+            old_root_hash: node.base().root_at(old)?.into(),
+            new_root_hash: node.base().root_at(new)?.into(),
             hashes: hexes(&hashes),
         })
     })

@@ -353,10 +353,7 @@ fn key_version(
 
 /// The next possible key in byte order.
 fn after(key: &Bytes) -> Bytes {
-    let mut next = Vec::with_capacity(key.len() + 1);
-    next.extend_from_slice(key);
-    next.push(0);
-    Bytes::from(next)
+    [&key[..], &[0]].concat().into()
 }
 
 /// The first key behind all keys with this prefix; `None` if there can be none.

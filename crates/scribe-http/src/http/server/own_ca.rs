@@ -14,15 +14,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyPair, KeyUsagePurpose, SanType,
+    BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
+    KeyUsagePurpose, SanType,
 };
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use scribe_client::wire::HexHash;
 
 use crate::cluster::peer::PkiError;
-use crate::cluster::peer::certificates::{fingerprint_of_pem, ia5, new_key, serial, valid};
+use crate::cluster::peer::certificates::{fingerprint_of_pem, ia5, named, new_key, serial, valid};
 use crate::keys::KeyError;
 use crate::keys::{put_private, read_private};
 use crate::limits;
@@ -131,12 +131,6 @@ fn make_ca(world: &World) -> Result<(String, String), PkiError> {
     params.serial_number = Some(serial(world));
     let certificate = params.self_signed(&key)?;
     Ok((certificate.pem(), key.serialize_pem()))
-}
-
-fn named(text: &str) -> DistinguishedName {
-    let mut name = DistinguishedName::new();
-    name.push(DnType::CommonName, text);
-    name
 }
 
 fn alternative(name: &str) -> Result<SanType, PkiError> {

@@ -165,9 +165,7 @@ impl ClusterCa {
     pub fn create(cluster_id: [u8; 16], world: &World) -> Result<ClusterCa, PkiError> {
         let key = new_key()?;
         let mut params = CertificateParams::default();
-        let mut name = DistinguishedName::new();
-        name.push(DnType::CommonName, format!("scribe cluster {}", Hex(&cluster_id)));
-        params.distinguished_name = name;
+        params.distinguished_name = named(&format!("scribe cluster {}", Hex(&cluster_id)));
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         params.use_authority_key_identifier_extension = true;
@@ -234,9 +232,7 @@ impl ClusterCa {
             .map_err(malformed("certificate request"))?;
         let name = PeerName { cluster_id: self.cluster_id, node_id };
         let mut params = CertificateParams::default();
-        let mut subject = DistinguishedName::new();
-        subject.push(DnType::CommonName, format!("scribe node {node_id}"));
-        params.distinguished_name = subject;
+        params.distinguished_name = named(&format!("scribe node {node_id}"));
         params.subject_alt_names =
             vec![SanType::URI(ia5(&name.uri())?), SanType::DnsName(ia5(&name.dns())?)];
         params.is_ca = IsCa::ExplicitNoCa;
@@ -268,6 +264,13 @@ pub fn fingerprint_of_pem(ca_pem: &str) -> Result<[u8; 32], PkiError> {
     let certificate = CertificateDer::from_pem_slice(ca_pem.as_bytes())
         .map_err(|error| PkiError::Malformed { what: "CA certificate", text: error.to_string() })?;
     Ok(fingerprint(&certificate))
+}
+
+/// A subject with only this common name.
+pub fn named(text: &str) -> DistinguishedName {
+    let mut name = DistinguishedName::new();
+    name.push(DnType::CommonName, text);
+    name
 }
 
 fn ca_uri(cluster_id: &[u8; 16]) -> String {

@@ -173,9 +173,7 @@ impl Proofs {
         match validate(&declaration, indexes.iter().map(|index| &index.rule).collect()) {
             Ok(true) => {}
             Ok(false) => return AdminAnswer::default(),
-            Err((rule, hint)) => {
-                return AdminAnswer { hint: Some(hint.to_owned()), ..AdminAnswer::refused(rule) };
-            }
+            Err((rule, hint)) => return AdminAnswer::refused(rule).with_hint(hint),
         }
         let (answer, answered) = oneshot::channel();
         let mut unit = self.base.preparer.system(INDEX_SUBTYPE, body, Reply::One(answer));
