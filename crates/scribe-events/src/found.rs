@@ -52,6 +52,7 @@ impl From<Malformed> for Unreadable {
 }
 
 /// The events so far.
+#[derive(Default)]
 pub struct Found<'a> {
     body: &'a [u8],
     made: Vec<u8>,
@@ -71,16 +72,7 @@ pub(super) struct Mark {
 
 impl<'a> Found<'a> {
     pub fn new(body: &'a [u8], capacity: usize) -> Found<'a> {
-        let capacity = capacity.min(MADE_LENGTH_MAX);
-        Found {
-            body,
-            made: Vec::new(),
-            spans: Vec::new(),
-            capacity,
-            is_corrected: false,
-            unopened: None,
-            dropped_fields: None,
-        }
+        Found { body, capacity: capacity.min(MADE_LENGTH_MAX), ..Found::default() }
     }
 
     pub fn events(&self) -> impl Iterator<Item = &[u8]> {

@@ -15,7 +15,7 @@ use crate::text::{no_field, shown};
 /// Bounds memory, and the search for partitions.
 const TABLES_MAX: usize = 100_000;
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Name {
     pub(super) schema: String,
     pub(super) table: String,
@@ -34,6 +34,7 @@ impl Name {
     }
 }
 
+#[derive(Default)]
 pub(super) struct Table {
     pub(super) name: Name,
     /// The line in which another table took the name. The rows are then deleted in the ledger, but remembered.
@@ -111,15 +112,9 @@ impl<'a> Tables<'a> {
                 let (key_columns, key_is_named) = self.key_columns(name)?;
                 self.all.push(Table {
                     name: name.clone(),
-                    displaced: None,
-                    last_row: Link::default(),
-                    rows: 0,
-                    has_older_rows: false,
                     key_columns,
                     key_is_named,
-                    columns: None,
-                    doubtful_truncate: None,
-                    emptied_others: None,
+                    ..Table::default()
                 });
                 self.by_name.insert(name.clone(), table);
                 self.by_oid.extend((!oid.is_empty()).then(|| (oid.to_owned(), table)));
