@@ -259,13 +259,8 @@ impl Checker {
     /// # Errors
     /// Lines are missing or changed.
     pub fn finish(&self) -> Result<()> {
-        if !self.closed {
-            return Err(changed("no closing entry").line(self.lines));
-        }
-        match id_of(self.hasher.clone()) == self.id {
-            true => Ok(()),
-            false => Err(changed("entries with another hash")),
-        }
+        self.closed.ok_or_else(|| changed("no closing entry").line(self.lines))?;
+        (id_of(self.hasher.clone()) == self.id).ok_or_else(|| changed("entries with another hash"))
     }
 }
 

@@ -100,9 +100,7 @@ impl VerifyingClient {
                 // The state entry itself may follow what it covers.
                 let is_state_next = as_of + 1 == known && found.state().tree_size().get() == known;
                 let is_fresh = as_of >= known || is_state_next;
-                if !is_fresh {
-                    return Err(VerificationError::Stale { as_of, known }.into());
-                }
+                is_fresh.ok_or(VerificationError::Stale { as_of, known })?;
             }
             Some(At::Size(size)) => self.check_size(as_of, size).await?,
             Some(At::Time(time)) => {

@@ -83,9 +83,7 @@ impl VerifyingClient {
             Some(At::Size(size)) => index < *size,
             Some(At::Time(time)) => i128::from(entry.timestamp_ms) <= milliseconds(time)?,
         };
-        if !is_before {
-            return Err(not_asked(index, "it is after the size or time of the read"));
-        }
+        is_before.ok_or_else(|| not_asked(index, "it is after the size or time of the read"))?;
         let value = match value {
             Ok(value) => value,
             Err(erased_by) => return Err(self.erased(&entry, erased_by).await),

@@ -285,9 +285,7 @@ impl Following {
 
     async fn hand_over(&mut self, proved: Proved) -> Result<Watched, Error> {
         let (entry, index) = (&proved.0, proved.0.index().get());
-        if !self.keys.contains(&entry.key) {
-            return Err(not_asked(index, "its key is not watched"));
-        }
+        self.keys.contains(&entry.key).ok_or_else(|| not_asked(index, "its key is not watched"))?;
         if self.keys == WatchedKeys::All {
             self.account(index).await?;
         }

@@ -175,12 +175,8 @@ impl FromStr for JoinToken {
                     .map_err(|_| wrong("an address is not UTF-8"))?,
             );
         }
-        if !rest.is_empty() {
-            return Err(wrong("it is too long"));
-        }
-        if !addresses_fit(&addresses) {
-            return Err(TokenError::Addresses);
-        }
+        rest.is_empty().ok_or_else(|| wrong("it is too long"))?;
+        addresses_fit(&addresses).ok_or(TokenError::Addresses)?;
         Ok(JoinToken { addresses, ca_fingerprint, secret, expires_ms })
     }
 }
@@ -242,9 +238,7 @@ impl TokenBook {
         valid_ms: u64,
         world: &World,
     ) -> Result<JoinToken, TokenError> {
-        if !addresses_fit(&addresses) {
-            return Err(TokenError::Addresses);
-        }
+        addresses_fit(&addresses).ok_or(TokenError::Addresses)?;
         let now_ms = world.now_ms();
         let token = JoinToken {
             addresses,

@@ -447,9 +447,7 @@ pub fn repair(
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<RepairOutcome, StartError> {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
-    let Some(identity) = read_identity(&*disk, &options.data_dir)? else {
-        return Err(no_ledger(options));
-    };
+    let identity = read_identity(&*disk, &options.data_dir)?.ok_or_else(|| no_ledger(options))?;
     if action == Repair::Check && is_unfinished_restore(&options.data_dir) {
         return Ok(RepairOutcome {
             summary: "the data directory is not complete".to_owned(),

@@ -159,9 +159,7 @@ async fn start(
                 Some(_) => (sasl::SCRAM_SHA_256, ChannelBinding::unrequested()),
                 None => (sasl::SCRAM_SHA_256, ChannelBinding::unsupported()),
             };
-            if !offers(mechanism) {
-                return Err(unsupported("a login by SASL other than SCRAM"));
-            }
+            offers(mechanism).ok_or_else(|| unsupported("a login by SASL other than SCRAM"))?;
             if mechanism != plus {
                 unbound()?;
             }

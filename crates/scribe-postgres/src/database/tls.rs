@@ -233,9 +233,7 @@ impl ServerCertVerifier for Verifier {
             // `openssl req -x509` makes a CA's certificate, which the library refuses as a server's.
             let validity = certificate.validity();
             let valid = validity.not_before.timestamp()..=validity.not_after.timestamp();
-            if !valid.contains(&now.as_secs().cast_signed()) {
-                return Err(Expired.into());
-            }
+            valid.contains(&now.as_secs().cast_signed()).ok_or(Expired)?;
         } else {
             // The library checks the name last.
             match chain.verify_server_cert(server, intermediates, name, ocsp, now) {

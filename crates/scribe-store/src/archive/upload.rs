@@ -112,10 +112,7 @@ impl<S: ArchivableLog> Uploader<S> {
         }
         // Crash here: a shorter gap, which the next leader fills.
         while uploader.step(true).await? {}
-        match uploader.next.place >= until {
-            true => Ok(()),
-            false => Err(UploadError::Ahead { name: until.name() }),
-        }
+        (uploader.next.place >= until).ok_or_else(|| UploadError::Ahead { name: until.name() })
     }
 
     /// Compares the piece at `last` with the log, and goes on behind it; `None`: at the start of the ledger.

@@ -95,9 +95,7 @@ impl Head {
     fn parse_start(bytes: &[u8]) -> Result<Self, CompressionError> {
         let start =
             bytes.first_chunk::<START_LENGTH>().ok_or(CompressionError::Head("it is cut"))?;
-        if !is_compressed(start) {
-            return Err(CompressionError::Head("it has another magic"));
-        }
+        is_compressed(start).ok_or(CompressionError::Head("it has another magic"))?;
         let words = start.as_chunks::<4>().0;
         let word = |at: usize| u32::from_be_bytes(words[at]);
         let head = Self::new(u64::from(word(4)) << 32 | u64::from(word(5)), word(6))?;

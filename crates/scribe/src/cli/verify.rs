@@ -230,10 +230,7 @@ impl Arguments {
 
     /// The last step, after the verdict and the table of a valid file.
     fn expect_conclusive(&self, is_conclusive: bool) -> Result<(), Failure> {
-        if is_conclusive || self.conclusive == Some(false) {
-            return Ok(());
-        }
-        Err(Failure::inconclusive())
+        (is_conclusive || self.conclusive == Some(false)).ok_or_else(Failure::inconclusive)
     }
 
     fn prints_csv(&self) -> bool {

@@ -193,9 +193,7 @@ fn sorted(
                 })
             }
         };
-        if let Err(error) = fits {
-            return Err(Finding::new(place, format!("{shown}: {error}")));
-        }
+        fits.map_err(|error| Finding::new(place, format!("{shown}: {error}")))?;
         match by_policy {
             Some(_) => found.by_policy.push(shown),
             None => found.by_announced.push(shown),

@@ -557,10 +557,7 @@ impl Reader<'_> {
             at += piece as u64;
         }
         (self.read)(found);
-        match found == length {
-            true => Ok(()),
-            false => Err(wrong(length.min(found)).into()),
-        }
+        (found == length).ok_or_else(|| wrong(length.min(found)).into())
     }
 
     /// Compares a tile of hashes above level 0, and its older partial files.

@@ -555,10 +555,7 @@ impl Caller {
             return self.check(Needs::Write);
         };
         self.expect_writer()?;
-        match may_write(principal, key) {
-            true => Ok(()),
-            false => Err(may_not_write(principal, key).into()),
-        }
+        may_write(principal, key).ok_or_else(|| may_not_write(principal, key).into())
     }
 }
 

@@ -128,9 +128,7 @@ async fn tile(app: &App, path: &str, fields: &HeaderMap) -> Reply {
 /// Reads a tile from disk, on a thread that may wait.
 async fn stored(app: &App, path: TilePath) -> Result<StoredTile, ApiError> {
     let published = newest(app)?;
-    if !path.tile().exists_at(published.size) {
-        return Err(beyond(&path, &published));
-    }
+    path.tile().exists_at(published.size).ok_or_else(|| beyond(&path, &published))?;
     let node = app.node.clone();
     Ok(app.read_tiles(move || node.tile(&path, &published)).await??)
 }

@@ -285,9 +285,7 @@ fn cluster_of(certificate: &CertificateDer<'_>, spki: Vec<u8>) -> Result<[u8; 16
     if parsed.public_key().raw != spki {
         return Err(PkiError::WrongKey("CA"));
     }
-    if !parsed.is_ca() {
-        return Err(wrong("it may not sign other certificates".to_owned()));
-    }
+    parsed.is_ca().ok_or_else(|| wrong("it may not sign other certificates".to_owned()))?;
     let names = parsed.subject_alternative_name().map_err(|error| wrong(error.to_string()))?;
     names
         .into_iter()

@@ -306,9 +306,7 @@ impl Connection {
         permit: OwnedSemaphorePermit,
     ) -> Result<(), CallError> {
         let mut pending = self.shared.pending.lock();
-        let Some(pending) = pending.as_mut() else {
-            return Err(CallError::unreachable(self.reason()));
-        };
+        let pending = pending.as_mut().ok_or_else(|| CallError::unreachable(self.reason()))?;
         if let Some((parts, answer)) = unsent.take() {
             let state = Arc::clone(&entry.state);
             pending.insert(entry.id, Pending { answer, state });

@@ -100,9 +100,7 @@ impl Header {
         let Some(body_length) = length.checked_sub(COUNTED_HEADER) else {
             return Err(FrameError::Malformed("length shorter than the header"));
         };
-        let Some(role) = Role::from_flags(flags) else {
-            return Err(FrameError::Malformed("unknown flags"));
-        };
+        let role = Role::from_flags(flags).ok_or(FrameError::Malformed("unknown flags"))?;
         let expected = match role {
             Role::Hello | Role::Refusal => protocol == HELLO_PROTOCOL,
             _ => protocol == FRAME_PROTOCOL,

@@ -340,9 +340,7 @@ impl ConsensusNode {
         kind: u8,
         parts: Vec<Bytes>,
     ) -> Result<Bytes, AnswerError> {
-        let Some(pool) = &self.transport.pool else {
-            return Err(failed("this node runs alone"));
-        };
+        let pool = self.transport.pool.as_ref().ok_or_else(|| failed("this node runs alone"))?;
         pool.call(leader, address, Lane::Bulk, kind, parts, self.transport.progress())
             .await
             .map_err(failed)

@@ -163,9 +163,7 @@ impl Duty<Access> for FetchIssuerKeys {
                 Some(format!("`{}`: {}", issuer.name, access.key_problem(issuer)?))
             };
             let problems = Vec::from_iter(issuers.iter().filter_map(problem));
-            if !problems.is_empty() {
-                return Err(problems.join("; ").into());
-            }
+            problems.is_empty().ok_or_else(|| problems.join("; "))?;
         }
         Ok(Wake::after(POLL_INTERVAL))
     }

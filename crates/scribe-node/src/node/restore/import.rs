@@ -117,10 +117,7 @@ pub fn expect_root(node: &Node, size: TreeSize, expected: Hash) -> Result<(), Of
     let found = node.base().root_at(size);
     let found =
         found.map_err(|error| node_failed(format!("cannot compute the root hash: {error}")))?;
-    if found == expected {
-        return Ok(());
-    }
-    Err(OfflineImportError::OtherRoot { size, found, expected })
+    (found == expected).ok_or(OfflineImportError::OtherRoot { size, found, expected })
 }
 
 /// Appends `wanted` after the export's `size` entries, and then what came later by the list, unless an earlier run has

@@ -388,10 +388,7 @@ pub(crate) fn check_chain(
     let fields = header_and_public.get(4..56).unwrap_or_default();
     let public = header_and_public.get(HEADER_LENGTH..).unwrap_or_default();
     let computed = crc32c::crc32c_append(crc32c::crc32c(fields), public);
-    if computed != header.chain {
-        return Err(FrameError::Chain { found: header.chain, computed });
-    }
-    Ok(())
+    (computed == header.chain).ok_or(FrameError::Chain { found: header.chain, computed })
 }
 
 /// The private CRC: over the length of the private part, then its bytes.
@@ -445,17 +442,11 @@ fn padded_length(public: usize, private: usize) -> usize {
 }
 
 fn check_part(part: &'static str, found: u64) -> Result<(), FrameError> {
-    if found > limits::FRAME_PART_LENGTH_MAX as u64 {
-        return Err(FrameError::PartLength { part, found });
-    }
-    Ok(())
+    (found <= limits::FRAME_PART_LENGTH_MAX as u64).ok_or(FrameError::PartLength { part, found })
 }
 
 fn check_count(found: u32) -> Result<(), FrameError> {
-    if found as usize > limits::FRAME_OPERATIONS_MAX {
-        return Err(FrameError::Count { found });
-    }
-    Ok(())
+    (found as usize <= limits::FRAME_OPERATIONS_MAX).ok_or(FrameError::Count { found })
 }
 
 fn get_u32(bytes: &[u8; HEADER_LENGTH], at: usize) -> u32 {

@@ -141,9 +141,7 @@ impl Reader {
                     break;
                 }
                 self.skip(length, keep).await?;
-                if !self.line().await?.is_empty() {
-                    return Err(malformed("end of chunk"));
-                }
+                self.line().await?.is_empty().ok_or_else(|| malformed("end of chunk"))?;
             },
         }
         Ok((head.status, head.close))

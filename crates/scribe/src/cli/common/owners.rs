@@ -56,10 +56,7 @@ pub(crate) fn confirm(question: &str) -> Result<(), Failure> {
         return Err(Failure::user("nothing was changed: stdin is no terminal to ask on")
             .hint("if the above is what you want, add --yes"));
     }
-    match is_accepted(question, io::stdin().lock()) {
-        true => Ok(()),
-        false => Err(Failure::user("nothing was changed")),
-    }
+    is_accepted(question, io::stdin().lock()).ok_or_else(|| Failure::user("nothing was changed"))
 }
 
 /// The ledger's newest key, and those of its voters by ID.

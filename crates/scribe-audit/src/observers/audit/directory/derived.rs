@@ -170,9 +170,7 @@ pub(crate) struct IndexCopy {
 impl IndexCopy {
     pub(crate) fn open(directory: &Path) -> Result<IndexCopy, AuditError> {
         let original = directory.join("index");
-        if !original.is_dir() {
-            return Err(Self::finding("it is missing").into());
-        }
+        original.is_dir().ok_or_else(|| Self::finding("it is missing"))?;
         let mut scratch = Scratch::of_system(Some(directory));
         let made = scratch.make(temporary_directory).map_err(|error| scratch.failed(&error))?;
         let mut copy = IndexCopy { index: None, directory: made, is_erased: false };

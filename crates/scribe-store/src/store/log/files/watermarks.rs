@@ -99,9 +99,7 @@ pub fn check_bytes(bytes: &[u8]) -> Result<Option<Watermarks>, Damage> {
         let parsed = Watermarks::parse(slot)
             .filter(|(sequence, marks)| marks.encode(*sequence) == *slot)
             .filter(|(sequence, _)| sequence % 2 == number as u64);
-        let Some(found) = parsed else {
-            return Err(damage(at, "the slot does not hold good watermarks"));
-        };
+        let found = parsed.ok_or_else(|| damage(at, "the slot does not hold good watermarks"))?;
         if newest.is_none_or(|newest| newest.0 < found.0) {
             newest = Some(found);
         }

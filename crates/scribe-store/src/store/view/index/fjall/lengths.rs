@@ -56,10 +56,7 @@ fn check_list(keyspace: &Path, current: &[u8]) -> io::Result<()> {
     let list = fs::read(&list).map_err(|_| damaged("the name of a list of tables"))?;
     let checksum = xxhash_rust::xxh3::xxh3_128(&list).to_le_bytes();
     // 0 is the kind of checksum.
-    if rest != [&checksum[..], &[0]].concat() {
-        return Err(damaged("a list of tables"));
-    }
-    Ok(())
+    (rest == [&checksum[..], &[0]].concat()).ok_or_else(|| damaged("a list of tables"))
 }
 
 /// Refuses a table that counts more sections than its file has capacity for.
