@@ -43,7 +43,6 @@ impl NeedsNewerVersion {
 }
 
 /// The second reading.
-#[derive(Debug)]
 pub(crate) struct Reading<'a> {
     tree: Frontier,
     /// The leaves must give the root of each.

@@ -10,7 +10,6 @@ use scribe_proof::tree::Frontier;
 use scribe_proof::{Hash, LeafIndex, leaf_hash};
 
 /// What the sort needs of each entry. Entries come in order.
-#[derive(Debug)]
 pub(crate) struct States {
     bytes_max: usize,
     /// Leaf index of the first record.
@@ -22,7 +21,6 @@ pub(crate) struct States {
     runs: Vec<Run>,
 }
 
-#[derive(Debug)]
 struct Run {
     leaves: Range<u64>,
     root: Hash,

@@ -114,7 +114,6 @@ impl std::fmt::Debug for KnownJwt {
 }
 
 /// The state of one connection, for the sweeper.
-#[derive(Debug)]
 pub(crate) struct Watch {
     peer: Peer,
     pub(crate) clock: Arc<CoarseClock>,
@@ -256,7 +255,6 @@ impl Watch {
 }
 
 /// Keeps a connection busy until its streamed reply ends.
-#[derive(Debug)]
 pub(crate) struct BusyGuard(pub(crate) Arc<Watch>);
 
 impl Drop for BusyGuard {

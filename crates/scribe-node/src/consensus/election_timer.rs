@@ -20,10 +20,9 @@ const PROBES_MAX: u32 = 3;
 const DOUBLINGS_MAX: u32 = 2;
 
 /// The timer, as the clones of a node share it.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(super) struct Elections(Arc<SharedTimer>);
 
-#[derive(Debug)]
 struct SharedTimer {
     timer: Mutex<ElectionTimer>,
     news: Notify,
@@ -58,7 +57,6 @@ impl Elections {
     }
 }
 
-#[derive(Debug)]
 pub(super) struct ElectionTimer {
     /// `election_timeout_min`.
     timeout: Duration,

@@ -683,7 +683,6 @@ impl ConsensusNode {
 }
 
 /// A proposal that waits for its result.
-#[derive(Debug)]
 pub struct PendingProposal {
     receiver: Option<oneshot::Receiver<openraft::raft::ClientWriteResult<TypeConfig>>>,
     failed: Option<String>,

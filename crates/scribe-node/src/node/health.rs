@@ -106,7 +106,6 @@ pub(crate) struct HealthInputs {
     pub(crate) archive_problem: Option<String>,
 }
 
-#[derive(Debug)]
 struct Inability {
     lacks: Ability,
     reason: String,
@@ -115,7 +114,6 @@ struct Inability {
 }
 
 /// What is wrong with a node, the gravest first.
-#[derive(Debug)]
 pub(crate) struct Assessment {
     inabilities: Vec<Inability>,
     /// Each with its failures in a row.

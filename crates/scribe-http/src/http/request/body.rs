@@ -46,7 +46,6 @@ impl BodyCopy {
 }
 
 /// A request body, with its share of the memory until it is dropped.
-#[derive(Debug)]
 pub(crate) struct ReadBody {
     pub bytes: Bytes,
     _share: Portion,

@@ -39,7 +39,6 @@ impl Default for ScrubOptions {
 }
 
 /// The scrubber's report on one segment.
-#[derive(Debug)]
 pub enum Scrubbed {
     /// No damage in the segment and its part of the tree.
     Good {
