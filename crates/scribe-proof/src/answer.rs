@@ -720,9 +720,7 @@ pub(crate) fn read_shown<'a>(
     for place in stretches.into_iter().flatten() {
         let bytes = cursor.bytes;
         let record = Record::read(cursor)?;
-        if !run.contains(&record.index.get()) {
-            return Err(refuse("an entry is not of this run"));
-        }
+        run.contains(&record.index.get()).ok_or_else(|| refuse("an entry is not of this run"))?;
         if shown.last().is_some_and(|(_, before)| bound_of(before) >= bound_of(&record)) {
             return Err(refuse("the records are not in order"));
         }

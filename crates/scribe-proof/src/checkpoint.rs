@@ -130,9 +130,7 @@ impl Checkpoint {
 
     fn check(&self) -> Result<(), CheckpointError> {
         let is_line = |line: &str| !line.is_empty() && !line.chars().any(|c| c < ' ');
-        if !is_line(&self.origin) {
-            return Err(CheckpointError::Origin);
-        }
+        is_line(&self.origin).ok_or(CheckpointError::Origin)?;
         if let Some(at) = self.extensions.iter().position(|line| !is_line(line)) {
             return Err(CheckpointError::Extension { line: at + 1 });
         }

@@ -104,10 +104,7 @@ pub fn verify(
     if old_hash != *old_root {
         return Err(ProofError::OldRoot { computed: old_hash, expected: *old_root });
     }
-    if new_hash != *new_root {
-        return Err(ProofError::Root { computed: new_hash, expected: *new_root });
-    }
-    Ok(())
+    (new_hash == *new_root).ok_or(ProofError::Root { computed: new_hash, expected: *new_root })
 }
 
 /// Number of hashes in the proof from `old` to `new` leaves, at most 65; 0 also if `old` is larger.

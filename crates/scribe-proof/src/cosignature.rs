@@ -37,9 +37,7 @@ pub fn sign(text: &str, key: &SigningKey, timestamp_s: u64) -> Result<Signature,
 pub fn verify(text: &str, key: &VerifierKey, signature: &Signature) -> Result<u64, NoteError> {
     key.expect_type(KeyType::Cosignature)?;
     let bad = || NoteError::BadSignature { name: key.name().into(), key_id: key.key_id() };
-    if !signature.is_by(key) {
-        return Err(bad());
-    }
+    signature.is_by(key).ok_or_else(bad)?;
     let (timestamp, bytes) = signature.bytes.split_first_chunk::<8>().ok_or_else(bad)?;
     let timestamp_s = u64::from_be_bytes(*timestamp);
     key.check(message(text, timestamp_s)?.as_bytes(), bytes)?;

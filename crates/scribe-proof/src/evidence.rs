@@ -358,9 +358,7 @@ impl Progress {
     }
 
     fn page(&mut self, proof: &str, under: &Under) -> Result<Vec<Hit>, Reason> {
-        if !self.named.is_empty() {
-            return Err(Reason::Line("an entry is missing before this page"));
-        }
+        self.named.is_empty().ok_or(Reason::Line("an entry is missing before this page"))?;
         if matches!(self.next, Next::Done) {
             return Err(Reason::Line("the pages before it cover the whole question"));
         }
@@ -470,9 +468,7 @@ impl Progress {
         let at = if let Next::Before(size) = self.next { size } else { answer.at() };
         let since = answer.question().since();
         let mut versions = self.verify(answer, &Question::history(key, since), at, under)?.versions;
-        if !at.contains(since) {
-            return Err(Reason::Line("the page covers no entry"));
-        }
+        at.contains(since).ok_or(Reason::Line("the page covers no entry"))?;
         self.next = if since == LeafIndex::FIRST {
             Next::Done
         } else {
@@ -556,9 +552,7 @@ impl Progress {
         if is_replaced {
             return Err(Reason::Line("a replaced version needs no value, and so no erasure"));
         }
-        if !entry.is_redacted() {
-            return Err(Reason::Line("an erased version must be redacted"));
-        }
+        entry.is_redacted().ok_or(Reason::Line("an erased version must be redacted"))?;
         let erasure_receipt = Receipt::parse_proof(&under.complete(erasure)?)?;
         let by = erasure_receipt.verify_under(&under.signed, &under.trust())?.index();
         let erasure = Leaf::parse(&erasure_receipt.leaf)

@@ -42,9 +42,7 @@ impl FieldPath {
     /// # Errors
     /// The rule that it breaks.
     pub fn parse(text: &str) -> Result<FieldPath, PathError> {
-        if !(1..=PATH_LENGTH_MAX).contains(&text.len()) {
-            return Err(PathError::Length(text.len()));
-        }
+        (1..=PATH_LENGTH_MAX).contains(&text.len()).ok_or(PathError::Length(text.len()))?;
         let parts: Vec<String> = match text.strip_prefix('/') {
             Some(_) if text.split('~').skip(1).any(|rest| !rest.starts_with(['0', '1'])) => {
                 return Err(PathError::Escape);

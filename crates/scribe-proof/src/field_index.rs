@@ -113,9 +113,7 @@ impl Rule {
         field: &str,
         time_field: Option<&str>,
     ) -> Result<Rule, IndexError> {
-        if !(1..=KEY_LENGTH_MAX).contains(&prefix.len()) {
-            return Err(IndexError::Prefix(prefix.len()));
-        }
+        (1..=KEY_LENGTH_MAX).contains(&prefix.len()).ok_or(IndexError::Prefix(prefix.len()))?;
         let (field, time_field) =
             (FieldPath::parse(field)?, time_field.map(FieldPath::parse).transpose()?);
         Ok(Rule { salt, prefix: prefix.into(), field, time_field })

@@ -58,10 +58,7 @@ pub fn verify(
     root: &Hash,
 ) -> Result<(), ProofError> {
     let computed = root_from(leaf_hash, index, size, proof)?;
-    if computed != *root {
-        return Err(ProofError::Root { computed, expected: *root });
-    }
-    Ok(())
+    (computed == *root).ok_or(ProofError::Root { computed, expected: *root })
 }
 
 /// The root hash that the tree must have if the leaf is at `index` of `size` leaves.
@@ -74,9 +71,7 @@ pub fn root_from(
     size: TreeSize,
     proof: &[Hash],
 ) -> Result<Hash, ProofError> {
-    if !size.contains(index) {
-        return Err(ProofError::IndexOutsideTree { index, size });
-    }
+    size.contains(index).ok_or(ProofError::IndexOutsideTree { index, size })?;
     let expected = proof_length(index, size);
     if proof.len() != expected {
         return Err(ProofError::Length { found: proof.len(), expected });

@@ -135,10 +135,7 @@ impl VerifierKey {
     }
 
     fn expect_id(&self, found: u32) -> Result<(), NoteError> {
-        if found != self.key_id {
-            return Err(NoteError::KeyId { found, expected: self.key_id });
-        }
-        Ok(())
+        (found == self.key_id).ok_or(NoteError::KeyId { found, expected: self.key_id })
     }
 }
 

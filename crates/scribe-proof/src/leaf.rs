@@ -423,9 +423,7 @@ impl<'a> Leaf<'a> {
                 if self.subtype != 0 {
                     return Err(self.unknown_subtype());
                 }
-                if !self.body.is_empty() {
-                    return Err(LeafError::BodyNotAllowed { found: self.body.len() });
-                }
+                self.body.is_empty().ok_or(LeafError::BodyNotAllowed { found: self.body.len() })?;
                 1
             }
             LeafKind::System => {

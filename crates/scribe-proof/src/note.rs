@@ -293,8 +293,5 @@ fn check_text(text: &str) -> Result<(), NoteError> {
     if let Some(found) = text.bytes().find(|byte| *byte < 0x20 && *byte != b'\n') {
         return Err(NoteError::ControlCharacter { found });
     }
-    if !text.ends_with('\n') {
-        return Err(NoteError::TextEnd);
-    }
-    Ok(())
+    text.ends_with('\n').ok_or(NoteError::TextEnd)
 }

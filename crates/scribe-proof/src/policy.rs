@@ -324,18 +324,12 @@ impl Policy {
         for (at, line) in text.split('\n').enumerate() {
             reader.line(line).map_err(|problem| PolicyError::Line { line: at + 1, problem })?;
         }
-        match reader.quorum {
-            Some(quorum) => Ok(Policy { quorum, ..reader.policy }),
-            None => Err(PolicyError::NoQuorum),
-        }
+        Ok(Policy { quorum: reader.quorum.ok_or(PolicyError::NoQuorum)?, ..reader.policy })
     }
 
     /// The policy as text: owners, logs, witnesses, groups, then the quorum. Other comments are lost.
     pub fn to_text(&self) -> String {
-        let url = |url: &Option<String>| match url {
-            Some(url) => format!(" {url}"),
-            None => String::new(),
-        };
+        let url = |url: &Option<String>| url.as_ref().map_or_default(|url| format!(" {url}"));
         let mut text = String::new();
         for Owner { key, serial_min } in &self.owners {
             text.push_str(&format!("# scribe-owner {key} {serial_min}\n"));
@@ -406,9 +400,7 @@ impl Policy {
         if !known {
             return Err(PolicyError::UnknownOrigin { found: origin.clone() });
         }
-        let Some(log) = signed_by else {
-            return Err(PolicyError::NotSigned { origin: origin.clone() });
-        };
+        let log = signed_by.ok_or_else(|| PolicyError::NotSigned { origin: origin.clone() })?;
         let (cosigners, cosigned) = self.find_cosigners(checkpoint)?;
         if !self.quorum_met(&cosigned) {
             return Err(self.too_few_listed().unwrap_or_else(|| PolicyError::QuorumNotMet {
@@ -462,10 +454,7 @@ impl Policy {
             let count = group.members.iter().filter(|member| holds(**member, &met)).count();
             met.push(count >= group.required());
         }
-        match self.quorum {
-            Some(member) => holds(member, &met),
-            None => true,
-        }
+        self.quorum.is_none_or(|member| holds(member, &met))
     }
 
     fn name_of(&self, member: Member) -> &str {

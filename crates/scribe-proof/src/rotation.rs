@@ -153,9 +153,7 @@ impl Rotation {
             return Err(RotationError::Signatures);
         };
         for (signature, key) in [(by_old, &old), (by_new, &new)] {
-            if !signature.is_by(key) {
-                return Err(RotationError::Signatures);
-            }
+            signature.is_by(key).ok_or(RotationError::Signatures)?;
             note.verify(key)?;
         }
         Ok(Rotation { old, new, index, note })

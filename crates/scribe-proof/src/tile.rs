@@ -250,9 +250,7 @@ pub fn parse_bundle(mut bundle: &[u8], width: u16) -> Result<Vec<&[u8]>, TileErr
         let parts = bundle
             .split_first_chunk::<2>()
             .and_then(|(length, rest)| rest.split_at_checked(u16::from_be_bytes(*length).into()));
-        let Some((bytes, rest)) = parts else {
-            return Err(TileError::BundleTruncated { entry, expected: width });
-        };
+        let (bytes, rest) = parts.ok_or(TileError::BundleTruncated { entry, expected: width })?;
         entries.push(bytes);
         bundle = rest;
     }

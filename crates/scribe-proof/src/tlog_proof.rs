@@ -62,9 +62,7 @@ impl<'a> ProofText<'a> {
             let (line, text) = lines.next().unwrap_or_else(|| (head.matches('\n').count() + 2, ""));
             text.strip_prefix(prefix).ok_or(Malformed::Line { line, expected })
         };
-        if !field(HEADER, HEADER)?.is_empty() {
-            return Err(Malformed::Line { line: 1, expected: HEADER });
-        }
+        field(HEADER, HEADER)?.is_empty().ok_or(Malformed::Line { line: 1, expected: HEADER })?;
         const EXTRA: &str = "extra, a space and canonical base64";
         let extra = field("extra ", EXTRA)?;
         const INDEX: &str = "index, a space and a decimal number without leading zeros";

@@ -340,9 +340,7 @@ pub fn cosignature_by(
             newest = Some(Cosignature { signature: signature.clone(), timestamp_s });
         }
     }
-    let Some(newest) = newest else {
-        return Err(no_line(key, signatures));
-    };
+    let newest = newest.ok_or_else(|| no_line(key, signatures))?;
     let found = newest.timestamp_s;
     let earliest = now_s.saturating_sub(TIME_BEHIND_MAX_S);
     if found < earliest || found > now_s.saturating_add(TIME_AHEAD_MAX_S) {
@@ -398,10 +396,7 @@ fn text<'a>(what: &'static str, body: &'a [u8], allowed: usize) -> Result<&'a st
 }
 
 fn check_proof_lines(found: usize) -> Result<(), WitnessError> {
-    if found > PROOF_LINES_MAX {
-        return Err(WitnessError::TooManyProofLines { found });
-    }
-    Ok(())
+    (found <= PROOF_LINES_MAX).ok_or(WitnessError::TooManyProofLines { found })
 }
 
 /// Whether this is [`SIZE_MEDIA_TYPE`], with any parameters.

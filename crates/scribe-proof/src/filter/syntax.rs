@@ -135,9 +135,7 @@ impl<'a> Parser<'a> {
             if self.rest().is_empty() || self.rest().starts_with(')') {
                 return Ok(if is_or == Some(true) { Logic::Any(parts) } else { Logic::All(parts) });
             }
-            if !is_apart {
-                return Err(self.unexpected("a space must follow a term"));
-            }
+            is_apart.ok_or_else(|| self.unexpected("a space must follow a term"))?;
             let (start, or) = (self.at, self.keyword("OR"));
             let is_now_or = or.is_some();
             let at = or.or_else(|| self.keyword("AND")).unwrap_or(start - 1..start);
