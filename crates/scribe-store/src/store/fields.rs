@@ -39,8 +39,6 @@ pub struct FieldIndex {
     pub rule: Rule,
     /// The leaf index of its declaration.
     pub declared: LeafIndex,
-    /// The time of its declaration, in milliseconds since 1970.
-    pub declared_ms: u64,
     /// Its runs. Their source is [`FieldIndex::records`].
     pub sorter: Sorter,
     /// Where the entries end that were read last.
@@ -253,26 +251,16 @@ impl FieldIndexes {
         system_entries(store, since.next_index(), |entry| {
             // Later ones are for the next call, which must not apply them twice.
             if entry.subtype == INDEX_SUBTYPE && size.contains(entry.index) {
-                newer.extend(
-                    Declaration::parse(entry.body)
-                        .map(|found| (entry.index, entry.timestamp_ms, found)),
-                );
+                newer.extend(Declaration::parse(entry.body).map(|found| (entry.index, found)));
             }
             false
         })?;
-        newer
-            .iter()
-            .rev()
-            .for_each(|(index, _, declaration)| folded.apply(*index, declaration.clone()));
+        newer.into_iter().rev().for_each(|(index, declaration)| folded.apply(index, declaration));
         let open = |(declared, rule): (LeafIndex, &Rule)| {
             before.iter().find(|index| index.declared == declared).cloned().unwrap_or_else(|| {
                 Arc::new(FieldIndex {
                     rule: rule.clone(),
                     declared,
-                    declared_ms: newer
-                        .iter()
-                        .find(|(index, ..)| *index == declared)
-                        .map_or(0, |(_, ms, _)| *ms),
                     sorter: store.sorter().beside(
                         directory(store),
                         prefix(declared, rule),

@@ -40,8 +40,6 @@ pub struct CheckReport {
     pub evicted: u64,
     /// Frames, also those behind the sealed segments.
     pub frames: u64,
-    /// Frames behind the sealed segments.
-    pub frames_unsealed: u64,
     /// Leaves.
     pub leaves: u64,
     /// Entries that open their commitment.
@@ -445,7 +443,6 @@ impl Store {
             expected = frames.expected;
             hashes.clear();
             checker.leaves(&placed, |level, start, hash| hashes.push((level, start, hash)))?;
-            checker.report.frames_unsealed += 1;
             for (level, start, hash) in &hashes {
                 stored.clear();
                 self.read(*level, *start, 1, &mut stored)?;
