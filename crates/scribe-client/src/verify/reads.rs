@@ -83,9 +83,7 @@ impl VerifyingClient {
             Some(At::Size(size)) => index < *size,
             Some(At::Time(time)) => i128::from(entry.timestamp_ms) <= milliseconds(time)?,
         };
-        if !is_before {
-            return Err(not_asked(index, "it is after the size or time of the read"));
-        }
+        is_before.ok_or_else(|| not_asked(index, "it is after the size or time of the read"))?;
         let value = match value {
             Ok(value) => value,
             Err(erased_by) => return Err(self.erased(&entry, erased_by).await),
@@ -108,10 +106,8 @@ impl VerifyingClient {
             before: None,
         };
         let pages = stream::try_unfold(Some(first), |history| async move {
-            match history {
-                Some(history) => history.page().await.map(Some),
-                None => Ok(None),
-            }
+            let Some(history) = history else { return Ok(None) };
+            history.page().await.map(Some)
         });
         pages.map_ok(|page| stream::iter(page).map(Ok)).try_flatten().boxed()
     }

@@ -1,6 +1,7 @@
 //! Deadlines of a connection.
 
 use std::future::poll_fn;
+use std::mem::DropGuard;
 use std::net::IpAddr;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
@@ -113,7 +114,6 @@ impl std::fmt::Debug for KnownJwt {
 }
 
 /// The state of one connection, for the sweeper.
-#[derive(Debug)]
 pub(crate) struct Watch {
     peer: Peer,
     pub(crate) clock: Arc<CoarseClock>,
@@ -199,10 +199,11 @@ impl Watch {
     }
 
     /// Until the guard is dropped, the handler waits for the request's body.
-    pub(crate) fn reading_body(&self) -> ReadingBody<'_> {
+    /// Meanwhile, a body without progress closes the connection.
+    pub(crate) fn reading_body(&self) -> impl Drop {
         self.phase.store(BODY, Relaxed);
         self.deadline_ms.store(self.clock.now() + limits::HTTP_BODY_STALL_MS, Relaxed);
-        ReadingBody(self)
+        DropGuard::new((), move |()| self.busy())
     }
 
     pub(crate) fn bytes_read(&self) {
@@ -253,18 +254,7 @@ impl Watch {
     }
 }
 
-/// While it lives, a body without progress closes the connection.
-#[derive(Debug)]
-pub(crate) struct ReadingBody<'a>(&'a Watch);
-
-impl Drop for ReadingBody<'_> {
-    fn drop(&mut self) {
-        self.0.busy();
-    }
-}
-
 /// Keeps a connection busy until its streamed reply ends.
-#[derive(Debug)]
 pub(crate) struct BusyGuard(pub(crate) Arc<Watch>);
 
 impl Drop for BusyGuard {

@@ -100,7 +100,6 @@ struct PathToLeader {
 }
 
 /// While one exists, the leader begins a checkpoint after each forwarded message. To ask later costs a round trip.
-#[derive(Debug)]
 pub(crate) struct CheckpointWish {
     _counted: Arc<()>,
 }
@@ -130,10 +129,8 @@ impl Forwarder {
                 };
                 taken.extend(left_over.take());
                 if taken.is_empty() {
-                    match receiver.recv().await {
-                        Some(item) => taken.push(item),
-                        None => return,
-                    }
+                    let Some(item) = receiver.recv().await else { return };
+                    taken.push(item);
                 }
                 let mut bytes: usize =
                     taken.iter().map(|item| item.attempt.job.byte_length()).sum();

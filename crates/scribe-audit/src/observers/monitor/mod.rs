@@ -65,7 +65,6 @@ pub enum MonitorError {
 }
 
 /// A node, and what it showed last.
-#[derive(Debug)]
 struct Seen {
     client: Client,
     last: Option<TreeSize>,
@@ -181,9 +180,7 @@ impl Monitor {
         events.extend(self.needs_newer.clone());
         events.extend(self.replaced_key.clone());
         for at in 0..self.nodes.len() {
-            if let Some(stale) = self.staleness(at).await {
-                events.push(stale);
-            }
+            events.extend(self.staleness(at).await);
         }
         Ok(events)
     }

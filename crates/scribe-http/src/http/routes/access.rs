@@ -2,7 +2,6 @@
 
 use std::net::IpAddr;
 
-use axum::Extension;
 use axum::extract::{Request, State};
 use http::StatusCode;
 use scribe_client::wire::{AccessLog, AccessSelf, KnownPrincipal, OwnIdentity, SignInProviders};
@@ -27,16 +26,12 @@ pub(crate) async fn show(State(app): State<App>, operator: Operator, request: Re
         // Afterwards, so that the outcome covers the rules in the response.
         access.archived = app.node.components().access.confirm_archived().await?;
     }
-    access.server = match &app.options.tls {
+    let (address, tls) = (&app.options.http_addr, app.options.tls.as_ref());
+    access.server = match tls.and_then(|tls| tls.own_ca()) {
+        Some(ca) => format!("https://{address}/#ca={ca}"),
         // Behind a proxy that ends TLS, clients still use TLS.
-        None if is_for_others(&app.options.http_addr) => {
-            format!("https://{}", app.options.http_addr)
-        }
-        None => format!("http://{}", app.options.http_addr),
-        Some(tls) => match tls.own_ca() {
-            None => format!("https://{}", app.options.http_addr),
-            Some(ca) => format!("https://{}/#ca={ca}", app.options.http_addr),
-        },
+        None if tls.is_some() || is_for_others(address) => format!("https://{address}"),
+        None => format!("http://{address}"),
     };
     Ok(fresh(json_reply(&access)))
 }
@@ -49,11 +44,7 @@ fn is_for_others(address: &str) -> bool {
 }
 
 /// `POST /v1/access`
-pub(crate) async fn change(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    request: Request,
-) -> Reply {
+pub(crate) async fn change(State(app): State<App>, caller: Caller, request: Request) -> Reply {
     let (asked, uid) = read_change(&app, &caller, request).await?;
     Ok(fresh(json_with_status(StatusCode::CREATED, &app.node.change_access(asked, uid).await?)))
 }
@@ -61,7 +52,7 @@ pub(crate) async fn change(
 /// `POST /v1/access/issuers`
 pub(crate) async fn change_issuers(
     State(app): State<App>,
-    Extension(caller): Extension<Caller>,
+    caller: Caller,
     request: Request,
 ) -> Reply {
     let (asked, uid) = read_change(&app, &caller, request).await?;
@@ -112,7 +103,7 @@ pub(crate) async fn log(State(app): State<App>, operator: Operator) -> Reply {
 }
 
 /// `GET /v1/access/self`
-pub(crate) async fn own(Extension(caller): Extension<Caller>) -> Reply {
+pub(crate) async fn own(caller: Caller) -> Reply {
     let principal = caller
         .principal()
         .map(|(id, principal)| KnownPrincipal { id, principal: principal.clone() });

@@ -1,5 +1,7 @@
 //! Converts between the node's types and the wire types. Decides nothing about the ledger.
 
+use core::fmt::NumBuffer;
+
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
 use scribe_client::wire::bytes::{to_base64, to_members};
@@ -15,12 +17,8 @@ use crate::http::request::key_path;
 use crate::node::{Entry, Node, ReadError};
 use crate::sequencer::{Appended, Condition, Operation, TransactionAppended, WriteKind};
 
-pub(crate) fn hex(hash: &Hash) -> HexHash {
-    HexHash(*hash.as_bytes())
-}
-
 pub(crate) fn hexes(hashes: &[Hash]) -> Vec<HexHash> {
-    hashes.iter().map(hex).collect()
+    hashes.iter().copied().map(HexHash::from).collect()
 }
 
 /// How much of an entry is shown.
@@ -41,7 +39,7 @@ impl View {
 /// An entry of an unknown kind is shown as a system entry, with only its hash and raw bytes.
 pub(crate) fn entry(entry: &Entry, view: View) -> EntryView {
     let raw = |bytes: &[u8]| view.raw.then(|| to_base64(bytes));
-    let mut shown = EntryView::new(entry.index.get(), Kind::System, hex(&entry.leaf_hash()));
+    let mut shown = EntryView::new(entry.index.get(), Kind::System, entry.leaf_hash().into());
     shown.leaf_base64 = raw(&entry.leaf);
     shown.salt_base64 = entry.private.as_ref().and_then(|private| raw(&private.salt));
     shown.erased_by = erased_by(entry);
@@ -121,7 +119,7 @@ pub(crate) fn version(node: &Node, entry: &Entry) -> Result<Version, ReadError> 
         timestamp_ms: leaf.map_or(0, |leaf| leaf.timestamp_ms),
         kind: leaf.map_or(Kind::System, |leaf| leaf.kind.into()),
         value_length: entry.value().len() as u64,
-        leaf_hash: hex(&entry.leaf_hash()),
+        leaf_hash: entry.leaf_hash().into(),
         content_type: (!content_type.is_empty()).then_some(content_type),
         author,
         author_base64,
@@ -153,18 +151,8 @@ pub(crate) fn write_appended_members(out: &mut Vec<u8>, appended: &Appended) {
     }
 }
 
-pub(crate) fn write_number(out: &mut Vec<u8>, mut number: u64) {
-    let mut digits = [0_u8; 20];
-    let mut at = digits.len();
-    loop {
-        at -= 1;
-        digits[at] = b'0' + (number % 10) as u8;
-        number /= 10;
-        if number == 0 {
-            break;
-        }
-    }
-    out.extend_from_slice(&digits[at..]);
+pub(crate) fn write_number(out: &mut Vec<u8>, number: u64) {
+    out.extend_from_slice(number.format_into(&mut NumBuffer::new()).as_bytes());
 }
 
 pub(crate) fn write_hex(out: &mut Vec<u8>, hash: &Hash) {
@@ -181,7 +169,7 @@ pub(crate) fn transaction_response(appended: &TransactionAppended) -> wire::Tran
             .map(|entry| TransactionEntry {
                 index: entry.index.get(),
                 timestamp_ms: entry.timestamp_ms,
-                leaf_hash: hex(&entry.leaf_hash),
+                leaf_hash: entry.leaf_hash.into(),
             })
             .collect(),
         tree_size: appended.tree_size.get(),
