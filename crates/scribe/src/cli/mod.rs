@@ -148,11 +148,13 @@ enum Verb {
 /// Runs the program with these arguments (the first is its name) and returns the exit code.
 pub fn main(arguments: Vec<OsString>) -> ExitCode {
     let arguments = spelled_out(arguments);
-    let mut program = command();
-    if arguments.get(1).is_some_and(|first| first == "-h") {
-        program = help::with_main_commands(program);
-    }
-    let matches = program.try_get_matches_from(&arguments);
+    // Laying out the help of all commands would slow each start, so it waits until clap has something to say.
+    let plain = <CommandLine as clap::CommandFactory>::command();
+    let matches = plain.try_get_matches_from(&arguments).or_else(|_| {
+        let is_short_help = arguments.get(1).is_some_and(|first| first == "-h");
+        let program = if is_short_help { help::with_main_commands(command()) } else { command() };
+        program.try_get_matches_from(&arguments)
+    });
     let verb = match matches.and_then(|matches| CommandLine::from_arg_matches(&matches)) {
         Ok(line) => line.verb.unwrap_or_else(|| Verb::Serve(Box::default())),
         Err(error) => {
