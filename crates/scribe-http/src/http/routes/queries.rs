@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use axum::Extension;
 use axum::extract::{Request, State};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -26,11 +25,7 @@ use crate::node::reading::summary::SummarizedPage;
 use crate::world::blocking;
 
 /// `GET /v1/query` and `POST /v1/query`
-pub(crate) async fn query(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    mut request: Request,
-) -> Reply {
+pub(crate) async fn query(State(app): State<App>, caller: Caller, mut request: Request) -> Reply {
     let (uri, fields) = (request.uri().clone(), request.headers().clone());
     let parameters = Query::parse(uri.query(), Parameters::of(&request))?;
     let limit = match parameters.number("limit")? {

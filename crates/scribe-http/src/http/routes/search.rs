@@ -1,6 +1,5 @@
 //! Searches by a field: `GET /v1/find`, its answer with proof, and `GET /v1/evidence`.
 
-use axum::Extension;
 use axum::extract::{Request, State};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -116,11 +115,7 @@ fn text_reply(
 }
 
 /// `GET /v1/find`
-pub(crate) async fn find(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    request: Request,
-) -> Reply {
+pub(crate) async fn find(State(app): State<App>, caller: Caller, request: Request) -> Reply {
     let query = Query::of(&request)?;
     let search = search_of(&query, &caller)?;
     let mut paging = Paging::default();
@@ -207,11 +202,7 @@ pub(super) async fn answer(
 }
 
 /// `GET /v1/evidence`
-pub(crate) async fn evidence(
-    State(app): State<App>,
-    Extension(caller): Extension<Caller>,
-    request: Request,
-) -> Reply {
+pub(crate) async fn evidence(State(app): State<App>, caller: Caller, request: Request) -> Reply {
     let query = Query::of(&request)?;
     if query.required("proves")? == "query" {
         let (part, next) =
