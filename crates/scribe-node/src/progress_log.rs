@@ -7,6 +7,7 @@ use tokio::time::Instant;
 /// Interval between two log lines.
 const INTERVAL: Duration = Duration::from_secs(5);
 
+#[derive(Debug)]
 pub(crate) struct ProgressLog {
     began: Instant,
     logged: Instant,

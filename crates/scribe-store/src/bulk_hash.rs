@@ -15,6 +15,12 @@ impl Default for BulkHasher {
     }
 }
 
+impl std::fmt::Debug for BulkHasher {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("BulkHasher")
+    }
+}
+
 impl BulkHasher {
     pub(crate) fn update(&mut self, bytes: &[u8]) {
         self.0.update(bytes);

@@ -4,6 +4,7 @@ use scribe_proof::erasure::Erasure;
 use scribe_proof::{Leaf, Receipt, SignedCheckpoint, inclusion, leaf_hash};
 
 /// An erase entry that is in the tree of a checkpoint. The caller must check its signatures.
+#[derive(Debug)]
 #[non_exhaustive]
 pub(crate) struct Later {
     /// What it erases.

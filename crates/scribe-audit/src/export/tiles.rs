@@ -40,6 +40,7 @@ pub fn write_opening(out: &mut impl io::Write, private: Option<&PrivateRecord>) 
 }
 
 /// Reads a file of openings one by one: 256 of the longest values do not fit into memory.
+#[derive(Debug)]
 pub(crate) struct Openings<R> {
     reader: BufReader<R>,
     file_length: u64,

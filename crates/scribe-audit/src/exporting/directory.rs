@@ -209,6 +209,7 @@ fn read(path: &Path, length_max: u64) -> io::Result<Option<Vec<u8>>> {
     }
 }
 
+#[derive(Debug)]
 pub(super) struct TileReader<'a> {
     root: &'a Path,
     size: TreeSize,

@@ -43,6 +43,7 @@ impl NeedsNewerVersion {
 }
 
 /// The second reading.
+#[derive(Debug)]
 pub(crate) struct Reading<'a> {
     tree: Frontier,
     /// The leaves must give the root of each.

@@ -114,6 +114,7 @@ pub(crate) enum Page {
 }
 
 /// A leaf whose hash was computed, and whose value was checked if the page has it.
+#[derive(Debug)]
 pub(crate) struct Hashed {
     pub(crate) leaf: Vec<u8>,
     pub(crate) hash: Hash,

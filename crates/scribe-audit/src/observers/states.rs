@@ -10,6 +10,7 @@ use scribe_proof::tree::Frontier;
 use scribe_proof::{Hash, LeafIndex, leaf_hash};
 
 /// What the sort needs of each entry. Entries come in order.
+#[derive(Debug)]
 pub(crate) struct States {
     bytes_max: usize,
     /// Leaf index of the first record.
@@ -21,6 +22,7 @@ pub(crate) struct States {
     runs: Vec<Run>,
 }
 
+#[derive(Debug)]
 struct Run {
     leaves: Range<u64>,
     root: Hash,

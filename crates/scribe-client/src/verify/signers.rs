@@ -11,6 +11,7 @@ const KEPT_MAX: usize = 16;
 type Kept = VecDeque<(SignedCheckpoint, PolicyReport)>;
 
 /// A policy, and the last checkpoints that satisfied it, each with all of its signatures.
+#[derive(Debug)]
 pub(super) struct Signers {
     pub policy: Policy,
     kept: Mutex<Kept>,

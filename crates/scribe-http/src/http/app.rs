@@ -24,9 +24,10 @@ use crate::node::base::budget::Budget;
 use crate::node::error::ReadError;
 use crate::world::blocking;
 
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub(crate) struct App(pub(crate) Arc<AppInner>);
 
+#[derive(Debug)]
 pub(crate) struct AppInner {
     pub(crate) node: Node,
     pub(crate) options: HttpOptions,

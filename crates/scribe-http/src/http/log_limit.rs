@@ -27,6 +27,7 @@ pub(crate) enum LogLine {
     Failed,
 }
 
+#[derive(Debug)]
 pub(crate) struct LogLimit {
     logged: Rates<(LogLine, u16)>,
     /// Counts that are not reported yet. Each has a task that reports and removes it.

@@ -132,7 +132,7 @@ pub async fn serve(
 }
 
 /// Answers the requests of a connection. The router holds the app, so the app cannot hold the router.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 struct Server {
     app: App,
     router: Router,

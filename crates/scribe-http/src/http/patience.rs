@@ -114,6 +114,7 @@ impl std::fmt::Debug for KnownJwt {
 }
 
 /// The state of one connection, for the sweeper.
+#[derive(Debug)]
 pub(crate) struct Watch {
     peer: Peer,
     pub(crate) clock: Arc<CoarseClock>,
@@ -255,6 +256,7 @@ impl Watch {
 }
 
 /// Keeps a connection busy until its streamed reply ends.
+#[derive(Debug)]
 pub(crate) struct BusyGuard(pub(crate) Arc<Watch>);
 
 impl Drop for BusyGuard {

@@ -19,6 +19,7 @@ pub(crate) const SCANS_MAX: usize = 2;
 pub(crate) const SCAN_WAIT_MS: u64 = 5_000;
 
 /// How many requests each client sent lately.
+#[derive(Debug)]
 pub(crate) struct Rates<K> {
     started: Instant,
     clients: Mutex<HashMap<K, Bucket>>,
@@ -61,6 +62,7 @@ impl Claimant {
 }
 
 /// Places for requests that last, such as watches. One principal gets at most half of them.
+#[derive(Debug)]
 pub(crate) struct Places {
     most: usize,
     free: Arc<Semaphore>,
@@ -68,6 +70,7 @@ pub(crate) struct Places {
 }
 
 /// A taken place, given back when this is dropped.
+#[derive(Debug)]
 pub(crate) struct Place {
     places: Arc<Places>,
     claimant: Claimant,
@@ -106,6 +109,7 @@ impl Drop for Place {
 
 /// A queue for work that takes a whole core. One principal has one turn at a time, so its many requests delay only itself.
 /// All customers share one turn, and each has one request in the queue for it.
+#[derive(Debug)]
 pub(crate) struct Turns {
     all: Arc<Semaphore>,
     wait: Duration,
@@ -114,6 +118,7 @@ pub(crate) struct Turns {
 }
 
 /// A turn, which ends when this is dropped.
+#[derive(Debug)]
 pub(crate) struct Turn {
     _permits: Vec<OwnedSemaphorePermit>,
 }

@@ -111,6 +111,7 @@ struct MemberToml {
 }
 
 /// What a new member's key directory is made of.
+#[derive(Debug)]
 pub struct NewMember<'a> {
     /// The cluster.
     pub cluster_id: [u8; 16],

@@ -20,9 +20,10 @@ const PROBES_MAX: u32 = 3;
 const DOUBLINGS_MAX: u32 = 2;
 
 /// The timer, as the clones of a node share it.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub(super) struct Elections(Arc<SharedTimer>);
 
+#[derive(Debug)]
 struct SharedTimer {
     timer: Mutex<ElectionTimer>,
     news: Notify,
@@ -57,6 +58,7 @@ impl Elections {
     }
 }
 
+#[derive(Debug)]
 pub(super) struct ElectionTimer {
     /// `election_timeout_min`.
     timeout: Duration,

@@ -683,6 +683,7 @@ impl ConsensusNode {
 }
 
 /// A proposal that waits for its result.
+#[derive(Debug)]
 pub struct PendingProposal {
     receiver: Option<oneshot::Receiver<openraft::raft::ClientWriteResult<TypeConfig>>>,
     failed: Option<String>,

@@ -106,6 +106,7 @@ pub(crate) struct HealthInputs {
     pub(crate) archive_problem: Option<String>,
 }
 
+#[derive(Debug)]
 struct Inability {
     lacks: Ability,
     reason: String,
@@ -114,6 +115,7 @@ struct Inability {
 }
 
 /// What is wrong with a node, the gravest first.
+#[derive(Debug)]
 pub(crate) struct Assessment {
     inabilities: Vec<Inability>,
     /// Each with its failures in a row.

@@ -22,6 +22,7 @@ use crate::store::{Entry, Store};
 use crate::world::disk::real::RealDisk;
 
 /// A stopped member's store, with all of its log applied. Nothing is sealed, so the member can still rejoin its cluster.
+#[derive(Debug)]
 pub struct SurvivorLog {
     store: Store,
     /// The ledger's name.

@@ -24,6 +24,7 @@ pub(super) struct Found {
     pub signature: Option<Signature>,
 }
 
+#[derive(Debug)]
 pub(super) enum Agreement {
     /// A majority, these voters among it, has the leader's root.
     Agreed(BTreeMap<NodeId, Found>),

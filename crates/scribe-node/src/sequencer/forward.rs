@@ -100,6 +100,7 @@ struct PathToLeader {
 }
 
 /// While one exists, the leader begins a checkpoint after each forwarded message. To ask later costs a round trip.
+#[derive(Debug)]
 pub(crate) struct CheckpointWish {
     _counted: Arc<()>,
 }

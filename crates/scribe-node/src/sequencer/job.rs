@@ -101,6 +101,7 @@ impl Job {
 ///
 /// A node retries a job with an unknown outcome, and relies on the idempotency key to prevent a second copy. An erasure
 /// removes derived keys, however. The leader therefore needs to know where an earlier copy can be.
+#[derive(Debug)]
 pub(crate) struct Attempt {
     pub job: Job,
     /// Set if an earlier attempt may have appended the job: a tree size from before the first attempt.

@@ -25,6 +25,7 @@ const DERIVED_LENGTH: usize = KEY_LENGTH + NONCE_LEN + COMMITMENT_LENGTH;
 pub(super) struct NotAuthentic;
 
 /// The key of one message.
+#[derive(Debug)]
 pub(super) struct MessageKey {
     key: LessSafeKey,
     base_nonce: [u8; NONCE_LEN],

@@ -30,6 +30,12 @@ pub struct IntactEntries {
     pub without_key: Vec<BucketError>,
 }
 
+impl std::fmt::Debug for IntactEntries {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.walk.fmt(formatter)
+    }
+}
+
 impl IntactEntries {
     /// Reads these pieces. [`Pieces::list_with_gaps`] lists all.
     pub fn new(bucket: &Bucket, owner: &Owner, pieces: &Pieces) -> Self {

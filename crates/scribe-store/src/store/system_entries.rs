@@ -52,6 +52,7 @@ pub fn system_entries(
 
 /// The applied entries that name keys of the ledger or of its nodes. Each checkpoint and health check asks for them, so
 /// they stay in memory and each system entry is read only once.
+#[derive(Debug)]
 pub struct KeyEntryList {
     known: Arc<KeyEntries>,
     /// If this is an error, `known` has only the entries after the one that could not be read.

@@ -50,6 +50,7 @@ pub(crate) fn give_to_owner(file: &File, dir: &Path) {
 }
 
 /// Root's work in the directory of another user. When it is dropped, that user gets all that root has made there.
+#[derive(Debug)]
 pub struct Visit {
     dir: File,
     owner: Metadata,

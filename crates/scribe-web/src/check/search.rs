@@ -3,6 +3,7 @@
 const QUOTES: [char; 3] = ['"', '“', '”'];
 
 /// Phrases in lower case, each as its words. A row must have all of them.
+#[derive(Debug)]
 pub(super) struct Phrases(Vec<Vec<String>>);
 
 /// Whether a word has this form, in which `0` stands for any digit, at its start.

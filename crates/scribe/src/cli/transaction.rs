@@ -65,6 +65,7 @@ const STEPS: [(&str, &[&str], &str); 4] = [
 ];
 
 /// The flags of [`STEPS`] with their values, in the order of the command line. Derived arguments lose that order.
+#[derive(Debug)]
 struct Steps(Vec<(&'static str, Vec<OsString>)>);
 
 impl clap::Args for Steps {

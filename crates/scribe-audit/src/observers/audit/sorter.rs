@@ -124,6 +124,7 @@ impl<'a> Item<'a> {
 }
 
 /// The items of all entries so far.
+#[derive(Debug)]
 pub(crate) struct Sorter {
     sizes: Sizes,
     pub(crate) scratch: Scratch,

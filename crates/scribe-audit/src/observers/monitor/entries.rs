@@ -28,7 +28,7 @@ const LOOK_AHEAD: u64 = 32;
 const LATER_ERASURES_MAX: usize = 1_024;
 
 /// What is kept of the entries up to the accepted checkpoint.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Followed {
     /// The tree's right edge.
     edge: Option<Frontier>,

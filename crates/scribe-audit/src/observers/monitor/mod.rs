@@ -65,6 +65,7 @@ pub enum MonitorError {
 }
 
 /// A node, and what it showed last.
+#[derive(Debug)]
 struct Seen {
     client: Client,
     last: Option<TreeSize>,

@@ -13,12 +13,14 @@ use crate::node::base::budget::{Permits, Portion};
 /// The body of a reply: bytes or a stream.
 ///
 /// Bytes need no allocation of their own; the routes of keys and tiles always answer with them.
+#[derive(Debug)]
 pub(crate) struct ReplyBody {
     content: Content,
     /// Moves to the bytes when they are sent.
     share: Portion,
 }
 
+#[derive(Debug)]
 enum Content {
     Full(Bytes),
     Streamed(axum::body::Body, Option<BusyGuard>),

@@ -46,6 +46,7 @@ impl BodyCopy {
 }
 
 /// A request body, with its share of the memory until it is dropped.
+#[derive(Debug)]
 pub(crate) struct ReadBody {
     pub bytes: Bytes,
     _share: Portion,

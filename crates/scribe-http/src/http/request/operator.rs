@@ -27,6 +27,7 @@ const HINT: &str = "run `scribe cluster …` on the node's own machine, against 
                     http://127.0.0.1:PORT); a node that clients elsewhere reach listens on 0.0.0.0 for that";
 
 /// Proof that a request may change the cluster. Every handler that changes it must take one.
+#[derive(Debug)]
 pub(crate) struct Operator {
     /// Whether the request came through the operator's socket. Otherwise authentication was disabled when it began.
     by_socket: bool,

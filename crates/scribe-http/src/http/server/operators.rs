@@ -21,6 +21,7 @@ pub const SOCKET_FILE: &str = "operator.sock";
 const PATH_LENGTH_MAX: usize = if cfg!(target_os = "linux") { 107 } else { 103 };
 
 /// The bound socket. Its file is removed when this is dropped.
+#[derive(Debug)]
 pub(crate) struct Operators {
     listener: UnixListener,
     path: PathBuf,

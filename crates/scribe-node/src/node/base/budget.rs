@@ -141,6 +141,7 @@ impl Account<'_> {
 pub type Portion = Option<Permits>;
 
 /// Memory of a budget, and the same memory of a principal's half.
+#[derive(Debug)]
 pub struct Permits {
     of_all: OwnedSemaphorePermit,
     of_own: Option<OwnedSemaphorePermit>,

@@ -66,6 +66,7 @@ impl Duty<Node> for WatchVotersSpace {
 }
 
 /// The last write that the disk finished, and when.
+#[derive(Debug)]
 struct Progress {
     flushed: Option<LogId>,
     since: Instant,

@@ -269,6 +269,7 @@ impl Members {
 }
 
 /// The answers to a request so far. The leader may change in between.
+#[derive(Debug)]
 struct Asking {
     /// Whether a leader began the change and did not know the outcome.
     begun: bool,

@@ -13,6 +13,7 @@ use super::owed::{LaterEntries, Numbered, Owed, is_guard};
 pub type Listed = (Erasure, LeafIndex, u64);
 
 /// How far a copy has the history of the list's ledger.
+#[derive(Debug)]
 pub struct SharedPast {
     /// The most entries that both can have.
     pub size: u64,
@@ -46,6 +47,7 @@ impl SharedPast {
 }
 
 /// The holds and rules that a copy lacks.
+#[derive(Debug)]
 pub struct Repetition {
     /// The holds, rules of retention and guard that the copy has in force.
     own: Vec<Numbered>,

@@ -34,6 +34,7 @@ pub struct KnownCheckpoint {
 }
 
 /// A checkpoint that could not be collected. The restore continues without it.
+#[derive(Debug)]
 pub enum CheckGap {
     /// The archive's checkpoint is damaged.
     DamagedCheckpoint,
@@ -65,6 +66,7 @@ pub enum Shortfall {
 }
 
 /// What was known before a restore began.
+#[derive(Debug)]
 pub struct KnownCheckpoints {
     in_archive: TreeSize,
     largest: KnownCheckpoint,

@@ -16,6 +16,7 @@ use crate::node::erasing::pause::{CHANGED, UNCHECKED, is_stop};
 pub type Numbered = (LeafIndex, Erasure);
 
 /// The erasure entries of the newer ledger, from the copy's size on.
+#[derive(Debug)]
 pub struct LaterEntries {
     size: TreeSize,
     entries: Vec<Numbered>,

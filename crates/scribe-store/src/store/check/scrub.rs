@@ -39,6 +39,7 @@ impl Default for ScrubOptions {
 }
 
 /// The scrubber's report on one segment.
+#[derive(Debug)]
 pub enum Scrubbed {
     /// No damage in the segment and its part of the tree.
     Good {

@@ -89,6 +89,7 @@ pub(crate) struct Queue {
     pub(crate) bell: Bell,
 }
 
+#[derive(Debug)]
 pub(crate) enum Work {
     Append(Group),
     Cut(Cut, Flushed),

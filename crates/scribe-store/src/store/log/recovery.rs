@@ -63,6 +63,7 @@ pub fn repair_accept_loss(
     })
 }
 
+#[derive(Debug)]
 pub(crate) struct Recovered {
     pub(crate) lock: DirLock,
     pub(crate) identity: LogIdentity,

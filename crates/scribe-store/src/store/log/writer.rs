@@ -25,6 +25,7 @@ use crate::world::worker::Step;
 /// Parts of a frame up to this many bytes are copied into one buffer; longer parts are written from where they are.
 const COPY_LENGTH_MAX: usize = 16 * 1_024;
 
+#[derive(Debug)]
 pub(crate) struct Writer {
     pub(crate) inner: Arc<Shared>,
     pub(crate) current: Option<(u32, Arc<dyn DiskFile>)>,

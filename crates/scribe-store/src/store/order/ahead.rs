@@ -115,6 +115,7 @@ impl Ahead {
 }
 
 /// A merge that [`Sorter::catch_up`](super::Sorter::catch_up) leaves to its caller.
+#[derive(Debug)]
 pub struct Merge {
     pub(super) ahead: Arc<Ahead>,
     pub(super) from: Vec<Arc<Run>>,

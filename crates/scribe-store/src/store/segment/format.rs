@@ -400,6 +400,7 @@ pub(crate) fn parse_trailer(bytes: &[u8]) -> Result<usize, SegmentError> {
 }
 
 /// Builds the sparse table from the frames of a segment, in order.
+#[derive(Debug)]
 pub struct SparseBuilder {
     entries: Vec<SparseEntry>,
     size: u64,

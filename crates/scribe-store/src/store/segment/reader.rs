@@ -40,6 +40,7 @@ pub(crate) struct ReadMemory(Arc<Vec<u8>>);
 /// A window that moves over a file. Bytes it returned stay valid.
 ///
 /// Unreadable bytes are no error here: no check accepts them, and [`FrameError::Unreadable`] names them.
+#[derive(Debug)]
 pub struct Scanner {
     file: Arc<dyn DiskFile>,
     pub(crate) end: u64,
@@ -211,6 +212,7 @@ impl Expected {
     }
 }
 
+#[derive(Debug)]
 pub(crate) struct PlacedFrame {
     pub position: FramePosition,
     /// The bytes on disk, padding included.
@@ -268,6 +270,7 @@ impl PlacedFrame {
 }
 
 /// The frames of a segment file in order. Checks everything that follows from the file alone.
+#[derive(Debug)]
 pub(crate) struct Frames<'a> {
     scanner: Scanner,
     segment: u32,

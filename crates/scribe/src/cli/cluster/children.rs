@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 
 use super::super::output::{Failure, say};
 
+#[derive(Debug)]
 pub(super) struct Ended {
     pub(super) id: NodeId,
     pub(super) status: std::io::Result<ExitStatus>,

@@ -32,6 +32,7 @@ const SORTED_AT_ONCE: usize = 8;
 const RUN_GRAIN: u64 = 4_096;
 
 /// What the first reading finds out about field indexes.
+#[derive(Debug)]
 pub(crate) struct Declared {
     current: Indexes,
     /// Each rule that the ledger ever had, by the body of its declaration, and its states.

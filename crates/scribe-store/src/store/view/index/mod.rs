@@ -62,6 +62,7 @@ pub struct SegmentBatch<'a, 'k> {
 }
 
 /// What erasures remove from the idempotency keys.
+#[derive(Debug)]
 pub struct Forgotten {
     pub(crate) covered: Covered,
     /// The erasures are among so many leaves.

@@ -35,6 +35,12 @@ pub(crate) struct KeyFilter {
     bytes_max: usize,
 }
 
+impl std::fmt::Debug for KeyFilter {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("KeyFilter").field("bytes", &self.bytes()).finish_non_exhaustive()
+    }
+}
+
 impl KeyFilter {
     /// An empty filter with space for `keys`.
     pub(crate) fn new(keys: usize, bytes_max: usize) -> Self {

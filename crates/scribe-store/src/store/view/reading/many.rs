@@ -31,6 +31,7 @@ const DENSE: (usize, u64) = (4, 32);
 pub(crate) type Wanted = (LeafIndex, Option<Version>);
 
 /// Entries in the order in which they were asked for; `None` for one beyond the tree. Blocks.
+#[derive(Debug)]
 pub(crate) struct Many<'a> {
     view: &'a View,
     wanted: Vec<Wanted>,

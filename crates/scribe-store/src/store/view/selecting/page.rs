@@ -62,6 +62,7 @@ impl ColumnsDisagree {
 }
 
 /// A version of the keys.
+#[derive(Debug)]
 pub enum Selected {
     /// It was read. The columns may have given it an outcome, which the visitor must check unless it is erased by now.
     Entry(Entry, Option<Outcome>),

@@ -146,6 +146,7 @@ impl LeafSet {
 }
 
 /// A path that has had a time.
+#[derive(Debug)]
 struct Followed {
     tag: PathTag,
     days: Option<(u32, u32)>,

@@ -10,6 +10,7 @@ use scribe_proof::query::Query;
 use super::summary::PathTag;
 
 /// The time fields of a query that summaries can serve. They know only the built-in time formats.
+#[derive(Debug)]
 pub(super) struct TimeTags<'a> {
     pub(super) query: &'a Query,
     /// See [`Query::lead_ms`].

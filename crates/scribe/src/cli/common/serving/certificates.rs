@@ -29,6 +29,7 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 type Error = Box<dyn std::error::Error>;
 
+#[derive(Debug)]
 pub(crate) struct Certificates {
     key_dir: PathBuf,
     /// Dates of the certificate that other nodes see; `None` outside a cluster.

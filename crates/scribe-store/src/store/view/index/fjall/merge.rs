@@ -207,7 +207,7 @@ fn has_space(keyspace: &Keyspace, directory: &Path, options: &IndexOptions) -> b
 }
 
 /// What a merge of idempotency keys leaves out.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Forget {
     /// Idempotency keys of leaves below this leaf index have expired.
     pub(crate) expired: AtomicU64,

@@ -83,6 +83,7 @@ impl ColumnCache {
 }
 
 /// What a table knows of its rows besides their tokens.
+#[derive(Debug)]
 pub(super) struct StatusRows {
     /// In the order of [`Status::ALL`].
     by_status: [RowBits; 6],

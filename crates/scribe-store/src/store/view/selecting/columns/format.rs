@@ -200,6 +200,7 @@ struct Section {
 }
 
 /// What the directory says of one column.
+#[derive(Debug)]
 pub(crate) struct ColumnEntry {
     pub(super) name: Vec<u8>,
     pub(super) is_thinned: bool,
@@ -230,6 +231,7 @@ impl ColumnEntry {
 }
 
 /// Where the columns of one file are.
+#[derive(Debug)]
 pub(crate) struct Directory {
     pub(super) rows: usize,
     /// The statuses and the ledger times; `None` if the segment gets no columns.

@@ -23,6 +23,7 @@ pub(super) struct KindRows {
 }
 
 /// The tokens of a column are numbered by *codes*: in a whole column each distinct one, and in a thinned column each one.
+#[derive(Debug)]
 pub(super) struct InvertedColumn {
     /// `None` if the column is thinned.
     dictionary: Option<Dictionary>,
@@ -254,6 +255,7 @@ impl KindRows {
 
 /// The rows whose tokens are times within the same half of a day. A time range usually begins and ends at midnight, and sessions
 /// are followed from a noon, so a query then needs to test only one of these times.
+#[derive(Debug)]
 pub(super) struct TimeGroup {
     /// One of the times; `None` for the tokens that are no times.
     pub(super) sample: Option<TokenTime>,

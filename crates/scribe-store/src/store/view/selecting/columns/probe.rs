@@ -5,6 +5,7 @@ use scribe_proof::query::Token;
 
 use super::grams::{BucketSet, GramFilter};
 
+#[derive(Debug)]
 pub(super) enum ColumnProbe {
     /// The tokens of a whole column, which are all [plain](Token::is_plain), in lower case.
     Text(Vec<u8>),
