@@ -36,7 +36,7 @@ POLICY = {
     "default-src 'none'", "script-src 'self'", "style-src 'self'", "connect-src 'self'", "img-src 'self' data:", "form-action 'none'",
     "base-uri 'none'", "frame-ancestors 'none'", "require-trusted-types-for 'script'", "trusted-types lit-html",
 }
-LARGEST, LARGEST_GZIPPED = 374_000, 121_000
+LARGEST, LARGEST_GZIPPED = 369_000, 121_000
 # The console learns from this response that no log is described.
 NO_DESCRIPTIONS = re.compile(r"/v1/query\?\S*described=true.* 404 ")
 ENTER = "\ue007"

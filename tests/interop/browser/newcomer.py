@@ -123,7 +123,7 @@ def role_without_at(ledger: Ledger) -> None:
     """`who:` is no conclusive zero, and leads to `@who:`."""
     page = ledger.page
     visit(page, address(filter="who:user1", prefix="audit/", time=""))
-    page.shows("will be inconclusive: no event has “who”")
+    page.shows("will be inconclusive: no event has a scalar value for “who”")
     page.shows("Did you mean @who?")
     looks(page, "role")
     after(page, "[...document.querySelectorAll('.note a')].find((link) => link.textContent === '@who').click()")
@@ -228,8 +228,8 @@ def inconclusive_beyond_rows(ledger: Ledger) -> None:
     forget(ledger, "eva")
     append(page, [(LOGS[0], event("user9", number)) for number in range(60)])
     for asked, reason in (
-        ({}, "results are erased or lost"),
-        ({"from": "2020-01-01", "until": "2020-02-01"}, "nothing was appended under these keys before the period ended"),
+        ({}, "results is erased or lost"),
+        ({"from": "2020-01-01", "until": "2020-02-01"}, "nothing was appended there before the time range ended"),
         ({"filter": "at:2026-03-01"}, "the filter may not do what you intended"),
     ):
         visit(page, address(prefix="audit/app", time="", **asked))

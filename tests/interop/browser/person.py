@@ -10,11 +10,12 @@ import argparse
 import base64
 import json
 import tempfile
+import urllib.parse
 from datetime import date, timedelta
 from pathlib import Path
 
 import check
-from console import HOSTILE, LYING, Page, cells, node
+from console import HOSTILE, LYING, Page, ask, cells, node
 from rig import free_port
 from search import (
     address,
@@ -69,7 +70,18 @@ NAME_LISTS = """return Object.fromEntries([...document.querySelectorAll('.names 
 PAINTED = """const strip = document.querySelectorAll('.logs tbody svg')[arguments[0]], path = strip.querySelector(arguments[1]);
     return Array.from({ length: strip.viewBox.baseVal.width }, (_, at) => at)
         .filter((at) => path.isPointInFill({ x: at + .5, y: .5 }))"""
-WITH_REASONS = "async (answer) => Response.json({ ...await answer.json(), reasons: %s })"
+WITH_SUMMARY = "async (answer) => (page => Response.json({ ...page, summary: %s }))(await answer.json())"
+# Cuts the search into pages of ten results, and lists its requests. The third page is served only to a stale read.
+SHORT_PAGES = """const honest = window.fetch;
+window.sent = [];
+window.fetch = (url, options) => {
+  if (!url.searchParams.has("chart")) return honest(url, options);
+  const isStale = url.searchParams.get("consistency") === "stale";
+  if (window.sent.length === 2 && !isStale) return Response.json({ code: "unavailable" }, { status: 503 });
+  window.sent.push(`${options.method ?? "GET"}${isStale ? " stale" : ""}`);
+  url.searchParams.set("limit", 10);
+  return honest(url, options);
+};"""
 COLLECTING = """(answer) => ((window.asked = (window.asked ?? 0) + 1) > 6 ? answer
     : Response.json({ code: "overloaded" }, { status: 429 }))"""
 
@@ -166,16 +178,22 @@ def lines_and_words(ledger: Ledger) -> None:
 
 def only_the_node_decides(ledger: Ledger) -> None:
     page = ledger.page
+    newer = [{"code": "later", "text": "too soon"}, {"code": "constructor", "text": "<b>newer</b>\u202e"}]
     for reasons, filter, says in (
-        ('["later", "<b>newer</b>", "constructor"]', "@who:piet", "the period has not ended; <b>newer</b>; constructor."),
-        ("[]", "misspelled:x", None),
+        (newer, "@who:piet", "too soon; <b>newer</b>\\u{202e}. End the period now"),
+        ([], "misspelled:x", None),
     ):
         page.open(address(**QUARTER))
         inconclusive(page)
-        page.browser.run(LYING % (WITH_REASONS % reasons), "/v1/query")
+        page.browser.run(LYING % (WITH_SUMMARY % f"{{ ...page.summary, reasons: {json.dumps(reasons)} }}"), "/v1/query")
         submit(page, filter=filter)
-        said = inconclusive(page)
-        expect(f"the note for {reasons}", said and said.removesuffix(" End the period now"), says)
+        expect(f"the note for {reasons}", inconclusive(page), says)
+    # A node that is too old, and one that has not received the carry.
+    for summary in ("undefined", "{ ...page.summary, partial: true }"):
+        page.browser.run(LYING % (WITH_SUMMARY % summary), "cursor=")
+        submit(page, filter=FILTER)
+        page.shows("has no summary of all pages so far")
+        expect("the count's mark", page.browser.run("return document.querySelector('.found .tag')?.textContent"), "partial")
     page.open(address(**QUARTER))
     inconclusive(page)
     page.browser.run(LYING % COLLECTING, "/v1/query")
@@ -191,10 +209,50 @@ def with_gaps(ledger: Ledger) -> Path:
     append(page, [("sources/web1/gaps", json.dumps(gap | {"stream": log})) for log in logs])
     append(page, [(log, '{"at":"2026-07-02T00:00:00Z","action":"renamed"}') for log in logs])
     page.open(address(filter=FILTER, **QUARTER))
-    says = "2 events without “@who” might also match; events may be missing, because sources have recorded 2 gaps."
+    says = (
+        "2 events without “@who” in audit/aws, audit/okta might also match; "
+        "a source has recorded 2 gaps in audit/aws, audit/okta, so events may be missing."
+    )
     expect("the reasons", inconclusive(page), says)
     expect("the first logs", [row[0] for row in page.browser.run(LOG_ROWS)[1:3]], [f"{log} 1 recorded gap" for log in logs])
     return signed_result(page, ledger.scribe, ledger.directory, "137 results", "Inconclusive")
+
+
+def short_pages(ledger: Ledger) -> None:
+    """A search in many pages shows what the node says in the summary of a single page."""
+    page, browser = ledger.page, ledger.page.browser
+    asked = urllib.parse.urlencode(QUARTER | {"filter": FILTER, "limit": "0"})
+    whole = json.loads(ask(page.port, "GET", f"/v1/query?{asked}")[1])
+    summary, names = whole["summary"], whole["summary"]["names"]
+    expect("the node's next page, and its number of reasons", (whole["next"], len(summary["reasons"])), (None, 2))
+    page.open(address(**QUARTER))
+    inconclusive(page)
+    browser.run(SHORT_PAGES)
+    submit(page, filter=FILTER)
+    headline(page, f"{summary['counts']['results']} events match")
+    sent = browser.run("return window.sent")
+    expect("the first methods", [request.split()[0] for request in sent[:10]], ["GET"] + ["POST"] * 9)
+    expect("the request without a majority", sent[2], "POST stale")
+    expect("the reasons", inconclusive(page), "; ".join(reason["text"] for reason in summary["reasons"]) + ".")
+
+    rows = {row[0].split()[0]: row[1:] for row in browser.run(LOG_ROWS)}
+    expect("the logs", sorted(rows), [log["keys"] for log in summary["coverage"]["logs"]])
+    for log in summary["coverage"]["logs"]:
+        days = f"Events in {sum(length for _, length in log['runs'])} of {summary['coverage']['period'][1]} days"
+        silence = "none" if log["events"] else "No events"
+        if log["events"] and "silence" in log:
+            first, length = date(1970, 1, 1) + timedelta(days=log["silence"][0]), log["silence"][1]
+            silence = f"{length} days {first} to {first + timedelta(days=length - 1)}"
+        expect(f"the row of {log['keys']}", rows[log["keys"]], [str(log["results"]), str(log["events"]), days, silence])
+
+    lists = browser.run(NAME_LISTS)
+    ways = [int(item.split()[-1]) for item in lists["How the name matched"]]
+    expect("how the name matched", ways, [names[way] for way in ("whole", "last_part", "session", "text")])
+    actors = {f"{actor['value']} {actor['count']}".replace("\u202e", "\\u{202e}") for actor in names["actors"]}
+    expect("the actors", set(lists["Actors"]), actors)
+    mentions = [f"{mention['field']} in {mention['keys']} {mention['count']}" for mention in names["mentions"]]
+    expect("the other events", lists["3 other events with the name"], mentions)
+    print(f"person: {len(sent)} pages, one of them without a majority, show the node's summary of a single page")
 
 
 def many_actors(ledger: Ledger) -> None:
@@ -206,14 +264,14 @@ def many_actors(ledger: Ledger) -> None:
     wanted = [f"{actor} 2" for actor in actors[90:100]] + [f"{actor} 1" for actor in actors[:90]]
     expect("the actors", page.browser.run(NAME_LISTS)["Actors"], wanted)
     page.shows("Only the first 100 are listed.")
-    print("person: the actors of several pages are added up, and the first 100 are listed")
+    print("person: of the actors of several pages, the first 100 are listed")
 
 
 def zones(ledger: Ledger) -> None:
     page = ledger.page
     append(page, [("plain/a", json.dumps({"at": at})) for at in ("2026-07-01 01:00:00", "2026-07-15 12:00:00")])
     page.open(address(prefix="plain/", time="at", **{"from": "2026-07-01", "until": "2026-08-01"}))
-    expect("the reasons without a zone", inconclusive(page), "1 undecided version might also match.")
+    expect("the reasons without a zone", inconclusive(page), "undecided versions might also match.")
     page.shows("Some times have no zone.")
     submit(page, zone="Europe/Berlin")
     expect("the times in Berlin", [row[0] for row in cells(page, ".results tbody tr")], ["2026-07-15 10:00:00 UTC"])
@@ -320,6 +378,7 @@ def main() -> None:
                 lines_and_words(ledger)
                 only_the_node_decides(ledger)
                 gaps = with_gaps(ledger)
+                short_pages(ledger)
                 many_actors(ledger)
                 zones(ledger)
                 many, rows = many_logs(ledger)

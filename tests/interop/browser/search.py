@@ -43,6 +43,7 @@ HELD = "(answer) => new Promise((done) => { window.release = () => done(answer);
 
 
 # A query whose pages never end. Each one waits until the test lets it through, unless `window.flows`.
+# Its carry is the number of events so far.
 ENDLESS = """const honest = window.fetch;
 Object.assign(window, { pages: 0, signals: [], flows: true });
 window.fetch = async (url, options) => {
@@ -51,17 +52,17 @@ window.fetch = async (url, options) => {
   const isLater = url.searchParams.has("cursor");
   if (isLater && !window.flows) await new Promise((done) => { window.release = done; });
   url.searchParams.delete("cursor");
-  const page = await (await honest(url, options)).json();
+  const page = await (await honest(url, { signal: options.signal })).json(), events = Number(options.body ?? 0) + 50000;
   window.pages += 1;
-  return Response.json({ ...page, next: "more", progress: { done: window.pages, total: 100 },
-    counts: { ...page.counts, results: 50000, events: 50000 } });
+  return Response.json({ ...page, next: "more", carry: String(events), progress: { done: window.pages, total: 100 },
+    summary: { ...page.summary, partial: true, counts: { ...page.summary.counts, results: events, events } } });
 };"""
 # Three pages of 6,000 values. `steady` is among the commonest of none of them, but leads their sum.
-MANY_VALUES = """async (answer) => Response.json({ ...window.firstPage ??= await answer.json(),
+MANY_VALUES = """async (answer) => Response.json({ ...window.firstPage ??= await answer.json(), carry: "more",
   next: (window.valuePages = (window.valuePages ?? 0) + 1) < 3 ? "more" : null, groups: { without: 0,
     values: [...Array.from({ length: 6000 }, () => ({ value: crypto.randomUUID(), count: 2 })),
       { value: "steady", count: 1 }] } })"""
-ENDLESS_VALUES = """async (answer) => Response.json({ ...window.firstPage, next: "more", groups: { without: 0,
+ENDLESS_VALUES = """async (answer) => Response.json({ ...window.firstPage, next: "more", carry: "more", groups: { without: 0,
   values: Array.from({ length: 6000 }, () => ({ value: crypto.randomUUID().padEnd(4096, "x"), count: 1 })) } })"""
 ARROW_RIGHT, ARROW_DOWN = "\ue014", "\ue015"
 # Each must find itself and nothing else, as a text and as a name.

@@ -72,10 +72,10 @@ const PATIENCE = 1500;
 /**
  * A node without a majority says so after up to 10 seconds. Sooner it is asked for what it has itself, which may be old.
  */
-export async function read(path, { query = {}, signal } = {}) {
-  const old = () => send(path, { signal, query: { ...query, consistency: "stale" } });
+export async function read(path, { query = {}, ...options } = {}) {
+  const old = () => send(path, { ...options, query: { ...query, consistency: "stale" } });
   if (link.stale) return old();
-  const fresh = send(path, { signal, query });
+  const fresh = send(path, { ...options, query });
   try {
     const answer = await Promise.race([fresh, sleep(PATIENCE)]);
     if (answer) return answer;

@@ -11,9 +11,9 @@
  *   mentions: Mention[], others: number, others_link?: string, sessions: {name: string, index: number, link?: string}[]}} NameSummary
  */
 
-export const DAY_MS = 86400000;
+const DAY_MS = 86400000;
 /** A result keeps one more actor and mention than this, to show that there are others. */
-export const LISTED_MAX = 100;
+const LISTED_MAX = 100;
 /** Narrower cells would be thinner than the lines between them. */
 const CELLS_MAX = 100;
 

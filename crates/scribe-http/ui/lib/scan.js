@@ -1,7 +1,6 @@
-// Reads the pages of one query, and adds up their counts.
+// Reads the pages of one query. It keeps the node's last summary, and adds up only the groups and the chart's bars.
 import { get, json, link, sleep } from "./api.js";
-import { Coverage } from "./coverage.js";
-import { ROLE_LABELS, withFields } from "./events.js";
+import { withFields } from "./events.js";
 import { written } from "./format.js";
 import { toBytes } from "./keys.js";
 import { Task } from "./parts.js";
@@ -10,10 +9,13 @@ import { pace } from "./who.js";
 /**
  * @typedef {{name: string, events: number, objects: number}} FieldCount
  * @typedef {{results: number, events: number, erased: number, lost: number, unreadable: number, untimed: number, zoneless: number,
- *   early: number, ahead: number, in_names: number, erased_results: number, gaps: number}} Counts
+ *   fields: FieldCount[]}} Counts
  * @typedef {{tree_size: number, as_of_ms: number, from_ms?: number, until_ms?: number, empty: boolean, zone?: {name: string},
  *   streams?: import("./timeline.js").Description[], sessions?: {name: string, index: number}[]}} FirstPage
  * @typedef {{code: string, key?: string, text: string}} Note
+ * @typedef {{counts: Counts, missing_fields: string[], reasons: {code: string, text: string}[], notes: Note[],
+ *   coverage?: import("./coverage.js").Coverage, names?: import("./coverage.js").Names}} Summary
+ *   `reasons` say why a signed result would be inconclusive
  */
 
 const ROWS = 50;
@@ -25,6 +27,10 @@ const COMMONEST = 100;
 /** The steps of the node's charts. Each divides the next. */
 const STEPS = [1000, 10000, 60000, 600000, 3600000, 86400000];
 const BARS = 5000;
+/** @type {Summary} */
+const NOTHING_READ = {
+  counts: { results: 0, events: 0, erased: 0, lost: 0, unreadable: 0, untimed: 0, zoneless: 0, fields: [] }, missing_fields: [], reasons: [], notes: [],
+};
 
 /**
  * Repeats a request that failed with one of these statuses. There is no limit while the node is overloaded: it says so
@@ -50,25 +56,24 @@ export async function withRetries(statuses, signal, request) {
 }
 
 /**
+ * With the previous page's carry, the summary also covers the pages before. The request is then a POST, but still a read.
  * Does not use `json` at first, because that takes a slow page for a lost majority.
- * @type {(query: object, signal: AbortSignal) => Promise<any>}
+ * @param {object} query
+ * @param {AbortSignal} signal
+ * @returns {Promise<any>}
  */
-const pageOf = (query, signal) => withRetries([429, 503], signal, (status) => (link.stale || status === 503 ? json : get)("v1/query", { signal, query }));
+function pageOf(query, signal, carry = "") {
+  const options = { signal, query, ...carry && { method: "POST", headers: { "Content-Type": "text/plain" }, body: carry } };
+  return withRetries([429, 503], signal, (status) => (link.stale || status === 503 ? json : get)("v1/query", options));
+}
 
 export class Scan extends Task {
   /** The first page, without its entries. @type {FirstPage | null} */
   first = null;
-  /** The notes of all pages, by their text. @type {Map<string, Note>} */
-  notes = new Map();
-  /** Why a signed result would be inconclusive, as the last page says. @type {string[]} */
-  reasons = [];
-  coverage = new Coverage();
+  /** What the node says of all pages so far. */
+  summary = NOTHING_READ;
   /** @type {import("./events.js").Row[]} */
   rows = [];
-  /** @type {Counts} */
-  counts = { results: 0, events: 0, erased: 0, lost: 0, unreadable: 0, untimed: 0, zoneless: 0, early: 0, ahead: 0, in_names: 0, erased_results: 0, gaps: 0 };
-  /** @type {FieldCount[]} */
-  fields = [];
   /** The results with each text of `count_by`, and those without one. @type {Map<string, number>} */
   groups = new Map();
   /** The first of these texts, by their count. @type {[string, number][]} */
@@ -83,6 +88,8 @@ export class Scan extends Task {
   next = "";
   /** @type {string | null} */
   nextRows = "";
+  /** The node needs this back with `next`, to continue the summary. */
+  carry = "";
   older = new Task(this.app);
   began = Date.now();
 
@@ -98,23 +105,20 @@ export class Scan extends Task {
   get isWhole() {
     return this.next === null;
   }
+  get counts() {
+    return this.summary.counts;
+  }
   get undecided() {
     const { erased, lost, unreadable, untimed } = this.counts;
     return erased + lost + unreadable + untimed;
   }
-  /** Whether the undecided versions were all appended long before the period. An event that is dated ahead may be on any page. */
+  /** Whether the undecided versions were all appended so long before the period that the node does not count them as a reason. */
   get hasOnlyEarly() {
-    return this.isWhole && this.counts.early === this.undecided && !this.counts.ahead;
-  }
-  /** The fields that no event has, and the roles that some events lack. For a role, `objects` is their number. */
-  get missing() {
-    const isRole = (/** @type {string} */ name) => Boolean(this.query.described) && name in ROLE_LABELS;
-    const named = this.counts.events ? this.fields.filter(({ name }) => !(this.query.described && name === "@time")) : [];
-    return { fields: named.filter(({ name, events }) => !isRole(name) && !events), roles: named.filter(({ name, objects }) => isRole(name) && objects) };
+    return this.isWhole && this.undecided > 0 && !this.summary.reasons.some(({ code }) => code === "undecided");
   }
   /** The events of a described search that are in no described log. */
   get undescribed() {
-    return this.query.described ? this.coverage.logs.values().reduce((rest, { events }) => rest - events, this.counts.events) : 0;
+    return this.summary.coverage?.logs.reduce((rest, { events }) => rest - events, this.counts.events) ?? 0;
   }
   /** How many rows the counts have found. */
   get total() {
@@ -148,7 +152,7 @@ export class Scan extends Task {
     return this.run(async (signal) => {
       while (this.next !== null) {
         const limit = this.next === this.nextRows ? Math.max(0, this.wanted - this.rows.length) : 0;
-        const page = await pageOf({ ...this.query, limit, cursor: this.next }, signal);
+        const page = await pageOf({ ...this.query, limit, cursor: this.next }, signal, this.carry);
         this.add(page);
         if (limit) this.addRows(page);
         this.app.refresh();
@@ -182,14 +186,14 @@ export class Scan extends Task {
     this.nextRows = next;
   }
   /** @param {any} page */
-  add({ entries: _, counts, groups, chart, ...page }) {
+  add({ entries: _, summary, carry = "", groups, chart, ...page }) {
+    // Otherwise the counts of the last pages would pass for those of the whole search.
+    if (!summary || (page.next ? !carry : summary.partial)) {
+      throw Object.assign(new Error("the node's response has no summary of all pages so far"),
+        { hint: "each node needs version 0.1.7 or later, and a proxy must pass on the body of `POST /v1/query`" });
+    }
     if (groups) this.addGroups(groups);
-    for (const note of page.coded_notes ?? []) this.notes.set(note.text, note);
-    this.coverage.add(page);
-    Object.assign(this, { first: this.first ?? page, next: page.next, progress: page.progress, reasons: page.reasons ?? [] });
-    for (const name of /** @type {(keyof Counts)[]} */ (Object.keys(this.counts))) this.counts[name] += counts[name] ?? 0;
-    this.fields = (counts.fields ?? []).map((/** @type {FieldCount} */ { name, events, objects }, /** @type {number} */ at) =>
-      ({ name, events: events + (this.fields[at]?.events ?? 0), objects: objects + (this.fields[at]?.objects ?? 0) }));
+    Object.assign(this, { first: this.first ?? page, next: page.next, progress: page.progress, summary, carry });
     if (!chart?.bars.length) return;
     const bars = [...this.bars, ...chart.bars], step = Math.max(this.step, chart.step_ms);
     this.step = bars.length > BARS ? STEPS.find((larger) => larger > step) ?? step : step;

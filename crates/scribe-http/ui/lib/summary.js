@@ -1,5 +1,5 @@
 // What a query found and what it leaves open, in words. And the counts of one field.
-import { button, count, html, isAge, many, note, nothing, problem, toBytes, typed, visible } from "./common.js";
+import { button, count, html, isAge, many, note, nothing, problem, toBytes, typed, visible, written } from "./common.js";
 import { termButton } from "./columns.js";
 import { ROLE_LABELS } from "./events.js";
 import { bareWords, splitPerson, termOf, withoutOpening, withRole } from "./terms.js";
@@ -40,6 +40,19 @@ export function headline({ counts: { results }, undecided, isWhole, busy, first 
 }
 
 /**
+ * Why a signed result would be inconclusive, in the node's words. Before the last page, a reason may still disappear.
+ * @param {Scan} scan
+ * @param {(changes: Partial<Asked>) => string} address
+ */
+export function inconclusiveNote({ summary: { reasons }, first, isWhole }, address) {
+  if (!first || !isWhole || !reasons.length) return nothing;
+  const now = first.as_of_ms - first.as_of_ms % 1000, canEnd = reasons.some(({ code }) => code === "later") && (first.from_ms ?? 0) < now;
+  return html`<div id="inconclusive">${note("wait", "A signed result of this search will be inconclusive:",
+    `${reasons.map(({ text }) => visible(text)).join("; ")}.`,
+    canEnd ? html` <a href=${address({ until: written(now) })}>End the period now</a>` : nothing)}</div>`;
+}
+
+/**
  * A field that no event has may be meant as a role, which needs its @ and a described search.
  * @param {string} name
  * @param {Asked} asked
@@ -69,16 +82,18 @@ export function unseenTerms({ filter, described }, address) {
  * @param {Asked} asked
  * @param {(changes: Partial<Asked>) => string} address
  */
-export function leftOpen({ counts, fields, undecided, bars, isWhole, notes, hasOnlyEarly, missing }, asked, address) {
+export function leftOpen({ summary: { counts, notes, missing_fields: missingNames }, undecided, bars, isWhole, hasOnlyEarly }, asked, address) {
   const reasons = /** @type {const} */ ([["lost", "lost"], ["erased", "erased"], ["unreadable", "that the filter cannot read"], ["untimed", "without a readable time"]])
     .filter(([name]) => counts[name]).map(([name, words]) => `${count(counts[name])} ${words}`).join(", ");
   const couldMatch = hasOnlyEarly
     ? `${many(undecided, "older version is", "older versions are")} erased or undecided. ${undecided === 1 ? "It" : "They"} could match only if timestamped over a day ahead.`
     : `${isWhole ? "" : "At least "}${count(undecided)} ${counts.results ? "more " : ""}could match: ${reasons}.`;
   const none = `No event ${isWhole ? "of this period" : "read so far"} has`;
-  const rare = fields.filter(({ name, events }) => events && events < counts.events && !(asked.described && name.startsWith("@")));
+  // Without any event, each field is missing. A role that some events lack is among the reasons.
+  const missing = counts.fields.filter(({ name }) => counts.events && missingNames.includes(name) && !(asked.described && Object.hasOwn(ROLE_LABELS, name)));
+  const rare = counts.fields.filter(({ name, events }) => events && events < counts.events && !(asked.described && name.startsWith("@")));
   const untimed = [...bars.values()].reduce((rest, number) => rest - number, counts.results);
-  return html`${[...notes.values()].filter((it) => !isAboutDescribing(it)).map(({ text }) => note("wait", visible(text)))}${missing.fields.map(({ name, objects }) => (objects
+  return html`${notes.filter((it) => !isAboutDescribing(it)).map(({ text }) => note("wait", visible(text)))}${missing.map(({ name, objects }) => (objects
     ? note("wait", html`${none} a scalar value for ${named(name)}.`, `In ${many(objects, "event")} it is an object; specify one of its fields.`)
     : note("wait", html`${none} ${named(name)}.`, roleOffer(name, asked, address) ?? "Field names are case-sensitive.")))}
     ${!undecided && !asked.undecided ? nothing : html`<p class="undecided ${hasOnlyEarly ? "soft" : "unsearched"}">${asked.undecided
@@ -96,12 +111,12 @@ export function leftOpen({ counts, fields, undecided, bars, isWhole, notes, hasO
  * @param {(changes: Partial<Asked>) => string} address
  */
 export function insideLongerWords({ query, rows }, address) {
-  return query.undecided || !rows.length ? nothing : bareWords(query.filter).map(({ word: written, whole }) => {
-    const word = written.toLowerCase(), around = new RegExp(`[a-z\\d]*${word.replaceAll(".", "\\.")}[a-z\\d]*`, "g");
+  return query.undecided || !rows.length ? nothing : bareWords(query.filter).map(({ word: asTyped, whole }) => {
+    const word = asTyped.toLowerCase(), around = new RegExp(`[a-z\\d]*${word.replaceAll(".", "\\.")}[a-z\\d]*`, "g");
     const matches = rows.map(({ fields, value = "" }) => [...(fields.size ? [...fields.values()].join("\n") : value).toLowerCase().match(around) ?? []]);
     const longer = matches.filter((found) => found.length && !found.includes(word));
     const offer = html` <a href=${address({ filter: whole })}>Search for the whole word</a>`;
-    if (!longer.length || !matches.some((found) => found.includes(word))) return html`<p class="soft facts">${named(written)} also matches inside longer words.${offer}</p>`;
+    if (!longer.length || !matches.some((found) => found.includes(word))) return html`<p class="soft facts">${named(asTyped)} also matches inside longer words.${offer}</p>`;
     return note("wait", `${count(longer.length)} of the loaded events ${longer.length > 1 ? "have" : "has"} “${word}” only inside a longer word,`,
       `such as “${longer[0][0].slice(0, 80)}”.`, offer);
   });

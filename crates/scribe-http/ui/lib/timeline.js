@@ -57,7 +57,7 @@ export const describing = (/** @type {string} */ key) => (isStaff()
  * @param {Scan} scan
  */
 export function findUndescribed(scan) {
-  if (!scan.isWhole || scan.undescribed <= 0 || scan.notes.values().some(isAboutDescribing)) return null;
+  if (!scan.isWhole || scan.undescribed <= 0 || scan.summary.notes.some(isAboutDescribing)) return null;
   const naming = new Scan(scan.app, { ...scan.fixed, filter: "@who:*", undecided: "" }, 0);
   naming.read(() => naming.undescribed >= scan.undescribed);
   return naming;
@@ -70,9 +70,9 @@ export function findUndescribed(scan) {
  * @param {Survey | null} found
  * @param {string} address of the same search with descriptions
  */
-export function undescribedNote({ query, first, rows, notes }, naming, found, address) {
+export function undescribedNote({ query, first, rows, summary }, naming, found, address) {
   const lacks = (/** @type {string} */ key) => !first?.streams?.some((stream) => covers(stream.keys, key));
-  const named = [...notes.values(), ...naming?.notes.values() ?? []].flatMap(({ code, key }) => (code === "undescribed" && key) || []);
+  const named = [...summary.notes, ...naming?.summary.notes ?? []].flatMap(({ code, key }) => (code === "undescribed" && key) || []);
   // A plain search mentions descriptions only if they nearly serve it.
   const keys = query.described ? [...new Set([...rows.map(({ key = "" }) => key).filter(lacks), ...named])]
     : found?.hasRoles && !query.time ? found.undescribed : [];

@@ -6,12 +6,11 @@ import { chooser, closeOnEscape, resultTable } from "../lib/columns.js";
 import { CoveragePanels } from "../lib/coverage.js";
 import { csvTable } from "../lib/csv.js";
 import { firstColumns, repeatsRole, timesOf } from "../lib/events.js";
-import { inconclusiveNote } from "../lib/reasons.js";
 import { FileDownload } from "../lib/saving.js";
 import { Scan } from "../lib/scan.js";
 import { signedResult } from "../lib/signed.js";
 import { TimeOrder } from "../lib/sorting.js";
-import { headline, insideLongerWords, leftOpen, mistake, unseenTerms, valueCounts, where } from "../lib/summary.js";
+import { headline, inconclusiveNote, insideLongerWords, leftOpen, mistake, unseenTerms, valueCounts, where } from "../lib/summary.js";
 import { escaped, splitPerson, wholeWords, withoutOpening, withPerson, withQuotedWords, withTerm, withWholeAddresses } from "../lib/terms.js";
 import { describing, findUndescribed, isTextLog, noEventsNote, survey, undescribedNote } from "../lib/timeline.js";
 
@@ -321,10 +320,10 @@ export class Search extends Page {
   }
   /** Columns and times follow the first rows of a search, and then stay. */
   learn() {
-    const { rows = [], fields = [], wanted } = this.scan ?? {}, { prefix } = this.asked;
+    const { rows = [], counts, wanted } = this.scan ?? {}, { prefix } = this.asked;
     if (!rows.length || rows === this.seen.rows || (!wanted && this.seen.rows)) return;
     const varies = (/** @type {"key" | "author"} */ fact) => rows.some((row) => row[fact] !== rows[0][fact]);
-    const named = [this.counted, ...fields.map(({ name }) => name)];
+    const named = [this.counted, ...counts?.fields.map(({ name }) => name) ?? []];
     // A timeline has its roles, and then only the fields of its filter.
     const column = this.asked.described ? [...new Set(named)].filter((name) => name && !name.startsWith("@") && !repeatsRole(rows, name)) : firstColumns(rows, named);
     const show = [(varies("key") || (!column.length && prefix !== rows[0].key)) && "key", !this.asked.described && varies("author") && "author"].filter((fact) => fact !== false);

@@ -67,7 +67,6 @@ const FILES: &[(&str, &[u8])] = files![
     "lib/log.js"
     "lib/parts.js"
     "lib/proof.js"
-    "lib/reasons.js"
     "lib/saving.js"
     "lib/scan.js"
     "lib/sign-in.js"
@@ -227,7 +226,7 @@ mod tests {
         served.sort();
         assert_eq!(served, found, "FILES must name each file of crates/scribe-http/ui");
         let total: u64 = found.iter().map(|(_, length)| length).sum();
-        assert!(total <= 376_000, "the console has {total} bytes, allowed are 376,000");
+        assert!(total <= 371_000, "the console has {total} bytes, allowed are 371,000");
     }
 
     #[test]
