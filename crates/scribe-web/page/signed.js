@@ -14,6 +14,7 @@ import { counted, grouped, periodText, shortTime } from "./evidence.js";
  *   names: import("../../scribe-http/ui/lib/coverage-view.js").NameSummary,
  *   acceptable_erasures: string | null, exceptions: string | null, erased_on_request: string, accounted: string,
  *   open: string[], head: string[], tail: string[]}} SignedResult
+ *   `head` has a sentence about the results, one about what the file covers, and then one for each name in `open`
  */
 
 /**
@@ -49,12 +50,14 @@ const OPEN_IN_WORDS = {
   erased_result: "Some matching events were erased or lost, so you cannot read what they said.",
   doubt: "The filter may not mean what its writer intended. Read it, and the remarks below.",
   recorded_gap: "A system that sends these logs has reported that it may have lost events.",
-  unlisted_session: "The person opened sessions that this question does not follow. Ask for a new file.",
 };
 
-/** The reasons of an inconclusive result, for a reader who does not know the ledger's terms. @param {SignedResult} signed */
-export const openInWords = ({ open, lists_undecided: listsUndecided }) => (listsUndecided
-  ? ["This file lists the events that could not be searched, instead of those that match."] : open.flatMap((name) => OPEN_IN_WORDS[name] ?? []));
+/**
+ * The reasons of an inconclusive result, for a reader who does not know the ledger's terms. A reason without plainer words keeps the verifier's.
+ * @param {SignedResult} signed
+ */
+export const openInWords = ({ open, head: [, , ...ofVerifier], lists_undecided: listsUndecided }) => (listsUndecided
+  ? ["This file lists the events that could not be searched, instead of those that match."] : open.map((name, at) => OPEN_IN_WORDS[name] ?? ofVerifier[at]));
 
 /** @param {SignedResult} signed */
 export function signedWarnings({ nodes, open, limit, lists_undecided: listsUndecided }) {

@@ -104,6 +104,9 @@ def check_rules_3(auditor: Auditor) -> None:
             # The pages that a limit has left out could fill any silence.
             has_logs = name.startswith("described") and "partial" not in case["open"]
             expect(f"{name}: coverage", auditor.sees("coverage"), has_logs)
+    auditor.give("described: a hidden session", "open")
+    verdict = auditor.page.browser.run("return document.getElementById('verdict-text').innerText")
+    expect("whether the verdict has a reason in the verifier's words", "the question omits sessions" in verdict, True)
 
 
 def check_one_value(auditor: Auditor, shots: Callable[[str], None]) -> None:
