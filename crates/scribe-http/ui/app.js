@@ -75,9 +75,12 @@ const app = {
     page.close();
     app.page = new page.constructor(app);
     app.renewed = true;
-    // A page may have rewritten its address, as the search does with its columns.
+    app.page.open({ ...app.shownRoute, isRenewal: true });
+  },
+  /** A page may have rewritten its address, as the search does with its time and its columns. */
+  get shownRoute() {
     const route = currentRoute();
-    app.page.open({ ...route.name === app.route.name ? route : app.route, isRenewal: true });
+    return route.name === app.route.name ? route : app.route;
   },
   /** The node asks for a token before it says anything. */
   get refused() {
@@ -177,7 +180,7 @@ function shell() {
 
 link.changed = () => {
   app.refresh();
-  if (!link.away && app.route) app.page.open(app.route);
+  if (!link.away && app.route) app.page.open(app.shownRoute);
 };
 trust.changed = me.changed = app.refresh;
 // The browser keeps pages for its Back button. Their values may be from before a sign-out or an erasure.

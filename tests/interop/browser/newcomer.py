@@ -33,6 +33,14 @@ new MutationObserver(() => { window.wasShown ||= document.body.textContent.inclu
   .observe(document.body, { subtree: true, childList: true, characterData: true });"""
 HIDE = """Object.defineProperty(document, 'hidden', { value: arguments[0], configurable: true });
 document.dispatchEvent(new Event('visibilitychange'));"""
+# Holds the pages of a search until `window.resume()`, and fails the other requests while `window.isAway`.
+INTERRUPTED = """window.honest ??= window.fetch;
+const resumed = new Promise((done) => { window.resume = done; });
+window.fetch = async (url, options) => {
+  if (url.searchParams.has("chart")) await resumed;
+  else if (window.isAway) throw new TypeError("no connection");
+  return window.honest(url, options);
+};"""
 REFUSED = ["401 (Unauthorized)", "410 (Gone)"]
 
 
@@ -284,6 +292,24 @@ def columns(ledger: Ledger) -> None:
     expect("no columns", cells(page, ".results thead tr")[0], ["Appended", "Value", "Entry"])
 
 
+def lost_connection(ledger: Ledger) -> None:
+    """A search that has chosen its own time goes on after a lost connection, and a slow one drops no question."""
+    page = ledger.page
+    visit(page, "#/append")
+    page.browser.run(INTERRUPTED)
+    page.go(address(prefix="audit/vpn", filter="user:user1"))
+    page.browser.wait("location.hash.includes('described=true') && document.querySelector('.ask progress')")
+    page.browser.run("window.isAway = true")
+    page.shows("The node is not responding.")
+    page.browser.run("window.isAway = false")
+    lacks(page, "The node is not responding.")
+    page.browser.run("window.resume()")
+    headline(page, "4 events match")
+    page.browser.run(LYING % "(answer) => (answer.url.includes('stale') ? answer : new Promise(() => {}))", "/v1/indexes")
+    submit(page, prefix="audit/okta", filter="user:user2")
+    page.shows("in audit/okta, at any time")
+
+
 def bad_times(ledger: Ledger) -> None:
     """A bad time is explained in the words of its box."""
     page = ledger.page
@@ -339,8 +365,8 @@ def not_a_token(ledger: Ledger) -> None:
 
 CHECKS: list[Callable[[Ledger], None]] = [
     main_path, person_box, role_without_at, address_inside_longer, undescribed_log, empty_filter_box, back_after_erasure,
-    open_tabs, short_table, inconclusive_beyond_rows, erasure_list, back_to_entries, columns, bad_times, phone, verifier_link,
-    not_a_token,
+    open_tabs, short_table, inconclusive_beyond_rows, erasure_list, back_to_entries, columns, lost_connection, bad_times, phone,
+    verifier_link, not_a_token,
 ]  # fmt: skip
 
 

@@ -77,7 +77,7 @@ export class Search extends Page {
   surveyed = null;
   /** @type {import("../lib/timeline.js").Survey | null} */
   found = null;
-  /** Counts the addresses, so that a survey that ends late changes no later one. */
+  /** Counts the questions, so that a survey that ends late changes no later one. */
   visits = 0;
   /** The entry whose surroundings are shown. @type {number | null} */
   mark = null;
@@ -119,7 +119,6 @@ export class Search extends Page {
   /** @param {{query: URLSearchParams, isRenewal?: boolean}} route */
   async open({ query, isRenewal }) {
     const asked = /** @type {Asked} */ (Object.fromEntries(Object.keys(this.asked).map((name) => [name, query.get(name) ?? ""])));
-    const visit = this.visits += 1;
     if (!me.rights.read_all) asked.prefix ||= me.rights.read?.[0] ?? "";
     if (asked.undecided !== "true") asked.undecided = "";
     if (asked.described !== "true" || asked.time) asked.described = "";
@@ -144,6 +143,7 @@ export class Search extends Page {
       history.replaceState({ search: this.kept?.id }, "");
       return this.countAndSort();
     }
+    const visit = this.visits += 1;
     this.end();
     this.isOwnPeriod = !periods().some(([, from, until]) => from === asked.from && until === asked.until);
     if (!isRenewal) this.resetForm();
