@@ -6,12 +6,11 @@ import { chooser, closeOnEscape, resultTable } from "../lib/columns.js";
 import { CoveragePanels } from "../lib/coverage.js";
 import { csvTable } from "../lib/csv.js";
 import { firstColumns, repeatsRole, timesOf } from "../lib/events.js";
-import { inconclusiveNote } from "../lib/reasons.js";
 import { FileDownload } from "../lib/saving.js";
 import { Scan } from "../lib/scan.js";
 import { signedResult } from "../lib/signed.js";
 import { TimeOrder } from "../lib/sorting.js";
-import { headline, insideLongerWords, leftOpen, mistake, unseenTerms, valueCounts, where } from "../lib/summary.js";
+import { headline, inconclusiveNote, insideLongerWords, leftOpen, mistake, unseenTerms, valueCounts, where } from "../lib/summary.js";
 import { escaped, splitPerson, wholeWords, withoutOpening, withPerson, withQuotedWords, withTerm, withWholeAddresses } from "../lib/terms.js";
 import { describing, findUndescribed, isTextLog, noEventsNote, survey, undescribedNote } from "../lib/timeline.js";
 
@@ -78,7 +77,7 @@ export class Search extends Page {
   surveyed = null;
   /** @type {import("../lib/timeline.js").Survey | null} */
   found = null;
-  /** Counts the addresses, so that a survey that ends late changes no later one. */
+  /** Counts the questions, so that a survey that ends late changes no later one. */
   visits = 0;
   /** The entry whose surroundings are shown. @type {number | null} */
   mark = null;
@@ -120,7 +119,6 @@ export class Search extends Page {
   /** @param {{query: URLSearchParams, isRenewal?: boolean}} route */
   async open({ query, isRenewal }) {
     const asked = /** @type {Asked} */ (Object.fromEntries(Object.keys(this.asked).map((name) => [name, query.get(name) ?? ""])));
-    const visit = this.visits += 1;
     if (!me.rights.read_all) asked.prefix ||= me.rights.read?.[0] ?? "";
     if (asked.undecided !== "true") asked.undecided = "";
     if (asked.described !== "true" || asked.time) asked.described = "";
@@ -145,6 +143,7 @@ export class Search extends Page {
       history.replaceState({ search: this.kept?.id }, "");
       return this.countAndSort();
     }
+    const visit = this.visits += 1;
     this.end();
     this.isOwnPeriod = !periods().some(([, from, until]) => from === asked.from && until === asked.until);
     if (!isRenewal) this.resetForm();
@@ -321,10 +320,10 @@ export class Search extends Page {
   }
   /** Columns and times follow the first rows of a search, and then stay. */
   learn() {
-    const { rows = [], fields = [], wanted } = this.scan ?? {}, { prefix } = this.asked;
+    const { rows = [], counts, wanted } = this.scan ?? {}, { prefix } = this.asked;
     if (!rows.length || rows === this.seen.rows || (!wanted && this.seen.rows)) return;
     const varies = (/** @type {"key" | "author"} */ fact) => rows.some((row) => row[fact] !== rows[0][fact]);
-    const named = [this.counted, ...fields.map(({ name }) => name)];
+    const named = [this.counted, ...counts?.fields.map(({ name }) => name) ?? []];
     // A timeline has its roles, and then only the fields of its filter.
     const column = this.asked.described ? [...new Set(named)].filter((name) => name && !name.startsWith("@") && !repeatsRole(rows, name)) : firstColumns(rows, named);
     const show = [(varies("key") || (!column.length && prefix !== rows[0].key)) && "key", !this.asked.described && varies("author") && "author"].filter((fact) => fact !== false);
