@@ -8,7 +8,7 @@ import { parseTime } from './field.js';
 import { PART_LENGTH_MAX } from './find.js';
 import { filterWith } from './names.js';
 import { checkOptions } from './options.js';
-import { Tally } from './tally.js';
+import { Tally } from './pages.js';
 
 /**
  * @typedef {import('./requests.js').Requests} Requests

@@ -7,7 +7,7 @@ import { after, before, describe, test } from 'node:test';
 import { Rig } from '../../../tests/rig/nodes.mjs';
 import { connect } from '../src/index.js';
 import { filterWith } from '../src/names.js';
-import { Tally } from '../src/tally.js';
+import { Tally } from '../src/pages.js';
 import { problem } from './fake.js';
 
 const [NAMES, PAGES, LOGS] = ['names', 'pages', 'logs'].map((name) => JSON.parse(readFileSync(new URL(`../../../testdata/clients/${name}.json`, import.meta.url))));

@@ -18,7 +18,7 @@ from test_query import pages, short_pages
 import scribe_ledger as scribe
 from conftest import VECTORS, Node
 from scribe_ledger.names import filter_with
-from scribe_ledger.tally import Tally
+from scribe_ledger.pages import Tally
 
 pytestmark = pytest.mark.filterwarnings("ignore::scribe_ledger.QueryWarning")
 

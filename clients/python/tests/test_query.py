@@ -167,8 +167,8 @@ def test_lies(node: Node, liar: Liar, connect: Any, written: Any, monkeypatch: p
     assert next(iter(groups.items())) == ("-1.0", sent := next(count))
     assert len(groups) == 6_000 * sent + 1 > 10_000
 
-    monkeypatch.setattr("scribe_ledger.tally.GROUPS_MAX", 10_000)
-    monkeypatch.setattr("scribe_ledger.tally.GROUP_BYTES_MAX", 4 * 2**20)
+    monkeypatch.setattr("scribe_ledger.pages.GROUPS_MAX", 10_000)
+    monkeypatch.setattr("scribe_ledger.pages.GROUP_BYTES_MAX", 4 * 2**20)
     for change, error, said in [
         (lambda page: page["progress"].update(done=1), scribe.UnexpectedAnswer, "does not lead"),
         (lambda page: page["progress"].update(done=10**9 + next(count)), scribe.UnexpectedAnswer, "does not lead"),

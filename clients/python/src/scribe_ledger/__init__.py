@@ -43,7 +43,7 @@ from .names import NameCounts, Session
 from .query import QueryResult, UnverifiedQueryResult
 from .results import AsyncQueryResults, QueryResults, QueryWarning
 from .summary import SearchSummary
-from .tally import FieldCount, QueryNote, QuerySummary
+from .pages import FieldCount, QueryNote, QuerySummary
 from .transaction import Transaction
 from .watching import AsyncWatch
 

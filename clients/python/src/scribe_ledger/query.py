@@ -18,7 +18,7 @@ from .field import parse_time
 from .find import PART_MAX
 from .names import filter_with
 from .steps import Emit, Steps
-from .tally import YEAR_10000_MS, Tally
+from .pages import YEAR_10000_MS, Tally
 from .verify import Proof
 
 Moment = datetime | timedelta | str

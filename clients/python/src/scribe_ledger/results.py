@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 from .query import Scan
 from .steps import Steps
-from .tally import QuerySummary
+from .pages import QuerySummary
 
 T = TypeVar("T")
 
