@@ -1,3 +1,3 @@
 module github.com/scribe-ledger/scribe-ledger/clients/go
 
-go 1.23
+go 1.27

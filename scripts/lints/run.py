@@ -85,7 +85,7 @@ def vet(files: list[Path]) -> Findings:
                 # The toolchain's own copy needs no download.
                 toolchain = subprocess.check_output(["go", "env", "GOROOT"], text=True).strip()
                 copy = Path(shutil.copytree(f"{toolchain}/src/cmd/vendor/golang.org/x/mod", f"{directory}/x-mod"))
-                (copy / "go.mod").write_text("module golang.org/x/mod\n\ngo 1.23\n")
+                (copy / "go.mod").write_text("module golang.org/x/mod\n\ngo 1.27\n")
                 manifest += f"\nreplace golang.org/x/mod => {copy}\n"
             Path(directory, "go.mod").write_text(manifest)
             for message in outside_exempt(run("go", "vet", f"-modfile={directory}/go.mod", "./...", cwd=module), module):

@@ -1,6 +1,6 @@
 module writer
 
-go 1.23
+go 1.27
 
 require github.com/scribe-ledger/scribe-ledger/clients/go v0.0.0
 
