@@ -35,14 +35,14 @@ jobs:
           - name: torture
             run: sudo -E env "PATH=$PATH" just torture
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # Some checks read the files of earlier releases.
           fetch-depth: 0
       - run: rustup toolchain install stable --profile minimal && rustup default stable
       - run: sudo apt-get update && sudo apt-get install -y just nftables e2fsprogs strace faketime eatmydata
       - run: ${{ matrix.run }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure() && matrix.name == 'fuzzing'
         with:
           name: fuzz-artifacts
@@ -53,7 +53,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - name: install the minimum Rust version
         run: |
           version=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
