@@ -14,7 +14,7 @@ var cursorForm = regexp.MustCompile(`(?s)^(.*)\.([0-9]{1,20})$`)
 // Count, on the same [Query]; Limit may differ. An empty cursor begins with the first result.
 func (r *QueryResults[T]) WithCursor(cursor string) *QueryResults[T] {
 	scan := r.scan
-	if scan.hasBegun || scan.tally.isContinued {
+	if scan.hasBegun || scan.pages.isContinued {
 		scan.invalid = invalid("WithCursor is allowed once, before the results are read; hint: call Query again")
 		return r
 	}
@@ -29,7 +29,7 @@ func (r *QueryResults[T]) WithCursor(cursor string) *QueryResults[T] {
 		cursor, scan.last = parts[1], &last
 	}
 	scan.call.query.Set("cursor", cursor)
-	scan.tally.isContinued = true
+	scan.pages.isContinued = true
 	return r
 }
 

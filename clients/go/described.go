@@ -8,10 +8,6 @@ import "encoding/json"
 // No valid field has this name.
 const Described = "\x00described"
 
-const describedTimeField = "@time"
-
-var roleFields = []string{"@who", "@what", "@object"}
-
 // Roles are the texts that the node read in the fields of each role. A list is empty if the role is missing or unknown.
 type Roles struct {
 	Who, What, Object []string
@@ -59,7 +55,7 @@ type StreamZone struct {
 
 // Streams returns the descriptions that a [Described] query uses. They are the node's word, and nil before the first page.
 // Do not modify them while pages remain.
-func (r *QueryResults[T]) Streams() []StreamDescription { return r.scan.tally.streams }
+func (r *QueryResults[T]) Streams() []StreamDescription { return r.scan.pages.streams }
 
 // Roles returns the roles of the result that All yielded last. They are the node's word, and empty unless the query is
 // [Described].

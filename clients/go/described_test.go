@@ -111,41 +111,11 @@ func TestDescribed(t *testing.T) {
 		}
 	})
 
-	t.Run("missing", func(t *testing.T) { // [QUERY-14] only an event that lacks a role makes it missing
-		for _, asked := range []struct{ prefix, filter, time, missing, warning string }{
-			{"renamed", "@who:ann", Described, "@who", "«@who» is missing in 1 of the events of this period"},
-			{"unknown", "@who:ann", Described, "", ""},
-			{"renamed", `"@who":ann`, Described, `"@who"`, `no event of this period has «"@who"»`},
-			{"renamed", "@who:ann @time:1", "", "@who @time", "no event of this period has «@time»"},
-		} {
-			warning := ""
-			summary := must(direct.Query(ctx, Query{Prefix: asked.prefix, Filter: asked.filter, Time: asked.time, OnWarning: func(text string) {
-				if strings.Contains(text, "«") {
-					warning = text
-				}
-			}}).Count())(t)
-			isOpen := slices.Contains(summary.Open, "missing_field")
-			if strings.Join(summary.MissingFields, " ") != asked.missing || isOpen != (asked.missing != "") || warning != asked.warning {
-				t.Errorf("%v: found %+v and %q", asked, summary, warning)
-			}
-		}
-	})
-
-	t.Run("notes", func(t *testing.T) { // [QUERY-4] those of all pages, each once, and at most 100
-		var notes, told []string
-		for n := range 200 {
-			notes = append(notes, fmt.Sprint("note ", n))
-		}
-		left := notes
-		ledger := through(t, strings.Clone, func(page string) string {
-			list, _ := json.Marshal(left[:80])
-			left = left[30:]
-			return `{"notes":` + string(list) + "," + page[1:]
-		})
-		must(collect(ledger.Query(ctx, Query{Prefix: "log/", Time: Described, OnWarning: func(text string) { told = append(told, text) }}), resultIndex))(t)
-		if !slices.Equal(told, notes[:100]) {
-			t.Errorf("found %q", told)
-		}
+	t.Run("missing", func(t *testing.T) { // [QUERY-14] a role that an event lacks is a missing field
+		told := ""
+		summary := must(direct.Query(ctx, Query{Prefix: "renamed", Filter: "@who:ann", Time: Described, OnWarning: func(text string) { told += text }}).Count())(t)
+		isOpen, isTold := slices.Contains(summary.Open, "missing_field"), strings.Contains(told, "“@who” is missing in 1 of")
+		expectEqual(t, []any{summary.MissingFields, isOpen, isTold}, "[[@who] true true]")
 	})
 
 	t.Run("wrong pages", func(t *testing.T) { // [QUERY-13] descriptions or roles that are missing, change or repeat
@@ -165,7 +135,7 @@ func TestDescribed(t *testing.T) {
 			field += "t"
 			return strings.Replace(page, `"time":"at"`, `"time":"`+field+`"`, 1)
 		}).Query(ctx, march), resultIndex)
-		fails(t, err, new(*UnexpectedAnswer), "other descriptions")
+		fails(t, err, new(*UnexpectedAnswer), "first in its streams")
 		doubled := through(t, strings.Clone, replacing(`"streams":`, `"streams":[{"keys":"log/app","ignore":true}],"streams":`)).Query(ctx, march)
 		if must(doubled.Count())(t); doubled.Streams()[0].Ignore {
 			t.Errorf("two lists were merged: %v", doubled.Streams())

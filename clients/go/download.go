@@ -14,6 +14,9 @@ import (
 	"strings"
 )
 
+// Under older rules the same filter finds fewer events, so no file with them is accepted.
+const queryRules = 3
+
 var pageRange = regexp.MustCompile(`^\{"result":".*?\\nrange (\d{1,18}) (\d{1,18})\\n`)
 
 // DownloadSignedResult writes the result of a query to a file that the voters have signed. It does not verify the file:
@@ -142,7 +145,7 @@ func (s *scan) checkQuestion(part []byte) (uint64, error) {
 		json.Unmarshal(found.Zone, &zone) == nil && isZone(zone, s.Zone)
 	if s.Time == Described {
 		isOfKind = bytes.HasPrefix(found.Streams, []byte("[")) && bytes.HasPrefix(found.Sessions, []byte("[")) &&
-			found.Time == describedTimeField && found.Zone == nil
+			found.Time == "@time" && found.Zone == nil
 	}
 	hasLimit := (found.Limit != nil) == s.call.query.Has("limit") && (found.Limit == nil || *found.Limit == s.Limit)
 	fits := found.Rules == queryRules && isOfKind && found.Prefix == s.Prefix && found.Filter == strings.Trim(s.Filter, filterSpace) &&

@@ -1,23 +1,16 @@
 package scribe
 
-// The names of Query.Who and Query.Object: the filter that asks for them, and how the results match them.
+// The filter that asks for the names of Query.Who and Query.Object.
 
 import (
-	"cmp"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 	"unicode/utf8"
 )
 
 const (
-	// One more than 100, so that a full list shows that it was cut.
-	namesListedMax  = 101
-	nameBytesMax    = 256
-	sessionsMax     = 10_000
-	sessionBytesMax = 128
-	filterSpace     = " \t\n\f\r"
+	filterSpace = " \t\n\f\r"
 
 	bytePattern     = `\+?0*(25[0-5]|2[0-4]\d|1?\d?\d)`
 	rangeEndPattern = `(-?(0|[1-9]\d*)(\.\d+)?(e[+-]?\d{1,3})?|\d{4}-\d\d-\d\d)`
@@ -31,33 +24,6 @@ var (
 	escapedInName       = regexp.MustCompile(`["\\\x00-\x1f]`)
 	stringOrParenthesis = regexp.MustCompile(`(?s)"(?:\\.|[^"\\])*"|[()]`)
 )
-
-// A Session is one that a name opened, such as the access key of an assumed AWS role.
-type Session struct {
-	Name string
-	// OpenedBy is the index of the event that opened it.
-	OpenedBy uint64 `json:"index"`
-}
-
-// A Mention counts the events of a log that are not results, but have one of the names in this field.
-type Mention struct {
-	Keys, Field string
-	Count       uint64
-}
-
-// NameCounts say how the results match the names in the filter. Each result is counted once.
-type NameCounts struct {
-	Whole uint64
-	// LastPart counts the results whose actor ends with a name, such as CORP\ann for ann.
-	LastPart uint64 `json:"last_part"`
-	// Session counts those that happened in one of the summary's Sessions, and Text the lines of text logs.
-	Session, Text uint64
-	// UnlistedSessions counts the sessions that a name opened, but that the query does not follow.
-	UnlistedSessions uint64 `json:"unlisted_sessions"`
-	// Actors has the results of each distinct actor, so that a namesake shows. If a list has 101 items, there may be more.
-	Actors   []Group
-	Mentions []Mention
-}
 
 // writtenName returns a name as a filter must have it (NAME-3 of clients/SPEC.md).
 func writtenName(name, role string) (string, error) {
@@ -125,55 +91,4 @@ func (q Query) withNames() (Query, error) {
 	}
 	q.Filter, q.Time, q.Who, q.Object = strings.Join(terms, " "), Described, nil, nil
 	return q, nil
-}
-
-func checkSessions(sessions []Session) error {
-	if len(sessions) > sessionsMax {
-		return unexpected("a page is limited to %d sessions, found %d", sessionsMax, len(sessions))
-	}
-	for _, session := range sessions {
-		if session.Name == "" || len(session.Name) > sessionBytesMax {
-			return unexpected("a name in a page must have 1 to %d bytes, found %d", sessionBytesMax, len(session.Name))
-		}
-	}
-	return nil
-}
-
-// addNames changes neither argument. Each is nil if its pages have no names.
-func addNames(before, added *NameCounts) (*NameCounts, error) {
-	if added == nil {
-		return before, nil
-	}
-	if length := max(len(added.Actors), len(added.Mentions)); length > namesListedMax {
-		return nil, unexpected("a page is limited to %d actors and mentions, found %d", namesListedMax, length)
-	}
-	if slices.ContainsFunc(added.Actors, func(one Group) bool { return len(one.Value) > nameBytesMax }) ||
-		slices.ContainsFunc(added.Mentions, func(one Mention) bool { return len(one.Field) > nameBytesMax }) {
-		return nil, unexpected("an actor or a field in a page must have 0 to %d bytes", nameBytesMax)
-	}
-	before = cmp.Or(before, &NameCounts{})
-	return &NameCounts{
-		Whole: before.Whole + added.Whole, LastPart: before.LastPart + added.LastPart,
-		Session: before.Session + added.Session, Text: before.Text + added.Text,
-		UnlistedSessions: before.UnlistedSessions + added.UnlistedSessions,
-		Actors: firstCounts(slices.Concat(before.Actors, added.Actors),
-			func(a, b Group) int { return cmp.Compare(a.Value, b.Value) },
-			func(sum *Group, one Group) { sum.Count += one.Count }),
-		Mentions: firstCounts(slices.Concat(before.Mentions, added.Mentions),
-			func(a, b Mention) int { return cmp.Or(cmp.Compare(a.Keys, b.Keys), cmp.Compare(a.Field, b.Field)) },
-			func(sum *Mention, one Mention) { sum.Count += one.Count }),
-	}, nil
-}
-
-// firstCounts adds up the counts of equal items, and keeps the first ones.
-func firstCounts[T any](items []T, compare func(a, b T) int, add func(sum *T, one T)) (united []T) {
-	slices.SortFunc(items, compare)
-	for _, item := range items {
-		if last := len(united) - 1; last >= 0 && compare(united[last], item) == 0 {
-			add(&united[last], item)
-		} else {
-			united = append(united, item)
-		}
-	}
-	return united[:min(len(united), namesListedMax)]
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"net/http"
 	"os"
 	"os/exec"
@@ -48,62 +49,57 @@ func expectEqual(t *testing.T, found, expected any) {
 	}
 }
 
-func TestPages(t *testing.T) { // [QUERY-7] [QUERY-19] [QUERY-20] [QUERY-21] sums, units, silences and limits
+func TestPages(t *testing.T) {
 	type members = map[string]any
 	type example struct {
-		Name, Unit, Names, Error string
-		All                      members
-		Pages                    []members
-		Logs                     json.RawMessage
-		Open                     []string
+		Error string
+		Pages []members
 	}
 	var vectors struct {
-		Base           members
-		Valid, Invalid []example
+		Base, Summary members
+		Valid         []members
+		Invalid       []example
 	}
 	readClientVectors(t, "pages.json", &vectors)
-	summaryOf := func(one example) (QuerySummary, error) {
-		tally := newTally(Query{Time: Described})
-		for at, own := range one.Pages {
-			all, page := members{"progress": members{"done": at + 1}}, &queryPage{}
-			if at+1 < len(one.Pages) {
-				all["next"] = "more"
-			}
-			for _, more := range []members{vectors.Base, one.All, own} {
-				maps.Copy(all, more)
-			}
-			if err := json.Unmarshal(must(json.Marshal(all))(t), page); err != nil {
-				t.Fatal(err)
-			}
-			if err := tally.add(page); err != nil {
-				return QuerySummary{}, err
-			}
+	// add gives `found` the page at this position.
+	add := func(found *queryPages, pages []members, at int) error {
+		all, summary, page := maps.Clone(vectors.Base), maps.Clone(vectors.Summary), &queryPage{}
+		all["progress"], all["summary"], summary["partial"] = members{"done": at + 1}, summary, at+1 < len(pages)
+		if at+1 < len(pages) {
+			all["next"], all["carry"] = "more", "sums"
 		}
-		return tally.summary(), nil
-	}
-	for _, one := range vectors.Valid {
-		summary := must(summaryOf(one))(t)
-		var logs []any
-		for _, log := range summary.Coverage.Logs {
-			logs = append(logs, []any{log.Keys, append([][2]int64{}, log.Runs...), showSilence(log.Silence)})
+		inSummary, _ := pages[at]["in_summary"].(members)
+		maps.Copy(summary, inSummary)
+		maps.Copy(all, pages[at])
+		if err := json.Unmarshal(must(json.Marshal(all))(t), page); err != nil {
+			t.Fatal(err)
 		}
-		said := ""
-		if names := summary.Names; names != nil {
-			first, last := names.Actors[0], names.Actors[len(names.Actors)-1]
-			said = fmt.Sprintf("whole %d, unlisted %d, %d actors from %s:%d to %s:%d, mentions",
-				names.Whole, names.UnlistedSessions, len(names.Actors), first.Value, first.Count, last.Value, last.Count)
-			for _, mention := range names.Mentions {
-				said += fmt.Sprintf(" %s %s:%d", mention.Keys, mention.Field, mention.Count)
+		return found.add(page)
+	}
+
+	t.Run("valid", func(t *testing.T) { // [QUERY-6] [QUERY-18] [QUERY-20] unknown codes are passed on, and a lost result stays out of each later summary
+		found := newQueryPages(Query{Time: Described})
+		err := add(&found, vectors.Valid, 0)
+		found.erasedMeanwhile(true)
+		if err = errors.Join(err, add(&found, vectors.Valid, 1)); err != nil {
+			t.Fatal(err)
+		}
+		summary := found.summary()
+		expectEqual(t, []any{summary.Results, summary.Lost, summary.Open}, "[4 1 [unproved missing_field undecided newer]]")
+		expectEqual(t, []any{summary.Reasons, showSilence(summary.Coverage.Logs[0].Silence)}, "[[newer] 2026-06-01 10]")
+		expectEqual(t, summary.Sentences, []string{"5 events.", "", `\u{1b}[2J`})
+	})
+
+	t.Run("invalid", func(t *testing.T) { // [QUERY-7] [QUERY-19] [QUERY-21] [QUERY-22] pages that a client refuses
+		tooLong := example{"carry is limited", []members{{"carry": strings.Repeat("x", carryBytesMax+1)}, {}}}
+		for _, one := range append(vectors.Invalid, tooLong) {
+			found, err := newQueryPages(Query{Time: Described}), error(nil)
+			for at := 0; at < len(one.Pages) && err == nil; at++ {
+				err = add(&found, one.Pages, at)
 			}
+			expectError(t, err, new(*UnexpectedAnswer), one.Error)
 		}
-		expectEqual(t, []string{one.Name, summary.Coverage.Unit, string(must(json.Marshal(logs))(t)), said, strings.Join(summary.Open, " ")},
-			[]string{one.Name, one.Unit, string(one.Logs), one.Names, cmp.Or(strings.Join(one.Open, " "), "unproved")})
-	}
-	tooMany := example{Error: "limited to 10000", Pages: []members{{"sessions": slices.Repeat([]members{{"name": "K"}}, 10_001)}}}
-	for _, one := range append(vectors.Invalid, tooMany) {
-		_, err := summaryOf(one)
-		expectError(t, err, new(*UnexpectedAnswer), one.Error)
-	}
+	})
 }
 
 // A personLedger is a real node with the events of testdata/clients/logs.json.
@@ -168,9 +164,8 @@ func (p personLedger) verdict(t *testing.T, query Query) string {
 func TestNames(t *testing.T) {
 	direct, ctx := startPersonLedger(t), context.Background()
 
-	t.Run("whole person", func(t *testing.T) { // [NAME-1] [QUERY-18] [QUERY-19] [QUERY-20] [QUERY-21] over several pages
-		ledger := direct.changing(t, "limit=1000", "limit=2")
-		results := ledger.Query(ctx, annInMarch)
+	t.Run("whole person", func(t *testing.T) { // [NAME-1] [QUERY-18] [QUERY-19] [QUERY-20] [QUERY-21] all ways to match a name
+		results := direct.Query(ctx, annInMarch)
 		var days []int
 		found := must(collect(results, func(one *QueryResult) *QueryResult { days = append(days, one.EventTime.Day()); return one }))(t)
 		summary := results.Summary()
@@ -193,23 +188,43 @@ func TestNames(t *testing.T) {
 		}
 
 		query := annInMarch
+		query.Prefix, query.Filter, query.Who, query.Object = "audit/aws", "user:role OR user:bob", []string{"ann", "cy"}, []string{"payroll"}
+		expectEqual(t, must(collect(direct.Query(ctx, query), resultIndex))(t), []uint64{found[3].Index})
+	})
+
+	t.Run("any split", func(t *testing.T) { // [QUERY-3] [QUERY-5] [QUERY-18] any split into pages gives the same summary
+		gone := must(direct.Put(ctx, "gapped/app", []byte(`{"at":"2026-03-02T10:00:00Z","user":"ann"}`)))(t)
+		must(direct.Erase(ctx, Order{Key: "gapped/app", OnlyIndexes: true, Indexes: []uint64{gone.Index}, NoTombstones: true}))(t)
+		query, pagesBefore := annInMarch, math.MaxInt
+		query.Prefix, query.CountBy, query.At = "", "user", new(must(direct.Checkpoint(ctx))(t).Size)
+		whole := must(direct.Query(ctx, query).Count())(t)
+		for _, size := range []string{"1", "2", "4"} {
+			pages := 0
+			query.Progress = func(_, _ uint64) { pages++ }
+			results := direct.changing(t, "limit=1000", "limit="+size).Query(ctx, query)
+			found := must(collect(results, resultIndex))(t)
+			if len(found) != 6 || pages < 2 || pages >= pagesBefore || !reflect.DeepEqual(results.Summary(), whole) {
+				t.Errorf("expected %+v, found %+v in %d pages", whole, results.Summary(), pages)
+			}
+			pagesBefore = pages
+		}
+		hasNote := slices.ContainsFunc(whole.Notes, func(note QueryNote) bool { return note.Code == "undescribed" && note.Key == "gapped/new" })
+		expectEqual(t, []any{whole.Reasons, whole.Open, hasNote}, "[[undecided recorded_gap] [unproved undecided recorded_gap] true]")
+		expectEqual(t, []any{whole.Erased, whole.Gaps, whole.Coverage.Logs[4].Gaps, whole.Names.Session, whole.Groups[0]}, "[1 1 1 1 {ann 2}]")
+		expectEqual(t, []any{showSilence(whole.Coverage.Logs[0].Silence), whole.Sentences[0][:8]}, "[2026-03-06 9 6 events]")
+	})
+
+	t.Run("continued", func(t *testing.T) { // [QUERY-10] [QUERY-18] [QUERY-20] a query that is continued from a cursor is partial, but has the reasons of all pages
+		query := annInMarch
 		query.Limit = 2
-		first := ledger.Query(ctx, query)
+		first := direct.Query(ctx, query)
 		must(collect(first, resultIndex))(t)
-		rest := must(ledger.Query(ctx, query).WithCursor(must(first.Cursor())(t)).Count())(t)
+		rest := must(direct.Query(ctx, query).WithCursor(must(first.Cursor())(t)).Count())(t)
+		expectEqual(t, []any{rest.Results, rest.Open, rest.Reasons}, "[3 [unproved partial] []]")
 		hasSilence := func(log LogCoverage) bool { return log.Silence.Length > 0 }
 		if first.Summary().Reasons != nil || rest.Reasons == nil || slices.ContainsFunc(slices.Concat(first.Summary().Coverage.Logs, rest.Coverage.Logs), hasSilence) {
 			t.Errorf("found %+v and %+v", first.Summary(), rest)
 		}
-		query.Prefix, query.Filter, query.Who, query.Object = "audit/aws", "user:role OR user:bob", []string{"ann", "cy"}, []string{"payroll"}
-		expectEqual(t, must(collect(ledger.Query(ctx, query), resultIndex))(t), []uint64{found[3].Index})
-	})
-
-	t.Run("reasons", func(t *testing.T) { // [QUERY-3] [QUERY-18] a recorded gap, and a stream without a description
-		summary := must(direct.Query(ctx, Query{Prefix: "gapped/", Who: []string{"ann"}, OnWarning: func(string) {}}).Count())(t)
-		hasNote := slices.ContainsFunc(summary.Notes, func(note QueryNote) bool { return note.Code == "undescribed" && note.Key == "gapped/new" })
-		expectEqual(t, []any{summary.Reasons, summary.Open, summary.Gaps, summary.Coverage.Logs[0].Gaps, hasNote},
-			"[[undecided recorded_gap] [unproved undecided recorded_gap] 1 1 true]")
 	})
 
 	t.Run("filter text", func(t *testing.T) { // [NAME-2] [NAME-3] the command builds the same text
@@ -300,16 +315,20 @@ func TestRules(t *testing.T) {
 		expectError(t, direct.changing(t, "&proves=", "&limit=0&proves=").download(annInMarch), new(*VerificationFailed), "another question")
 	})
 
-	t.Run("collecting sessions", func(t *testing.T) { // [QUERY-21] the client waits meanwhile
+	t.Run("collecting sessions", func(t *testing.T) { // [QUERY-21] [QUERY-22] the client waits meanwhile, and repeats a POST with its carry
 		var requests atomic.Int64
 		busy := direct
-		busy.Ledger = must(Connect(forge(t, direct.node.urls[0], func(*http.Request) {}, func(response *http.Response) {
+		busy.Ledger = must(Connect(forge(t, direct.node.urls[0], func(request *http.Request) {
+			request.URL.RawQuery = strings.Replace(request.URL.RawQuery, "limit=1000", "limit=3", 1)
+		}, func(response *http.Response) {
 			if requests.Add(1)%3 != 0 {
 				response.StatusCode = http.StatusTooManyRequests
 				response.Header.Set("Content-Type", "application/problem+json")
 				replaceBody(&response.Body, response.Header, &response.ContentLength, func(string) string { return `{"status":429,"code":"overloaded"}` })
 			}
 		}), VKey(direct.node.vkey)))(t)
-		expectEqual(t, []any{must(busy.Query(ctx, annInMarch).Count())(t).Results, busy.verdict(t, annInMarch), requests.Load() >= 6}, "[5 5 [] true]")
+		results := busy.Unverified().Query(ctx, annInMarch)
+		found := must(collect(results, listedIndex))(t)
+		expectEqual(t, []any{len(found), results.Summary().Results, busy.verdict(t, annInMarch), requests.Load() >= 9}, "[5 5 5 [] true]")
 	})
 }

@@ -1,5 +1,7 @@
 package scribe
 
+// Checks the pages of a query, and reads the summary that the node sends with each. Only the groups are added up here.
+
 import (
 	"cmp"
 	"encoding/json"
@@ -14,8 +16,11 @@ import (
 const (
 	groupsMax     = 5_000_000
 	groupBytesMax = 256 << 20
-	notesMax      = 100
+	carryBytesMax = 16 << 20
 )
+
+// For each unit of a calendar, the day or month that contains 2^48 ms. No event is later.
+var calendarEnds = map[string]int64{"day": 3_257_812, "month": 107_035, "none": 0}
 
 // A FieldCount says in how many events a field of the query is.
 type FieldCount struct {
@@ -60,9 +65,61 @@ type EarlyCounts struct {
 	Ahead uint64
 }
 
-type pageCounts struct {
-	QueryCounts
-	EarlyCounts
+// Coverage has one log for each description, including those without any event.
+type Coverage struct {
+	// Unit is the unit of Runs and Silence: "day", or for very many logs and days "month", or else "none".
+	Unit string
+	Logs []LogCoverage
+}
+
+// LogCoverage has the counts of one described log. Only Results, Others and Lacking depend on the filter.
+type LogCoverage struct {
+	Keys string
+	// Events counts the events that are known to lie inside the period.
+	Results, Events, Untimed, Erased uint64
+	// Gaps counts the gaps that the log's sources have recorded.
+	Gaps uint64
+	// Others counts the events that are not results, but have one of the names in another field.
+	Others uint64
+	// Lacking counts the events that are missing each role.
+	Lacking struct{ Who, What, Object uint64 }
+	// Runs says when it had events: the first day or month of each run, counted from January 1970, and the run's length.
+	Runs [][2]int64
+	// Silence is the longest one in the period. Its Length is 0 if there is none, and while the summary is partial.
+	Silence Silence `json:"-"`
+}
+
+// A Silence is a run of whole UTC days, or months, without an event.
+type Silence struct {
+	First  time.Time
+	Length int64
+}
+
+// A Session is one that a name opened, such as the access key of an assumed AWS role.
+type Session struct {
+	Name string
+	// OpenedBy is the index of the event that opened it.
+	OpenedBy uint64 `json:"index"`
+}
+
+// A Mention counts the events of a log that are not results, but have one of the names in this field.
+type Mention struct {
+	Keys, Field string
+	Count       uint64
+}
+
+// NameCounts say how the results match the names in the filter. Each result is counted once.
+type NameCounts struct {
+	Whole uint64
+	// LastPart counts the results whose actor ends with a name, such as CORP\ann for ann.
+	LastPart uint64 `json:"last_part"`
+	// Session counts those that happened in one of the summary's Sessions, and Text the lines of text logs.
+	Session, Text uint64
+	// UnlistedSessions counts the sessions that a name opened, but that the query does not follow.
+	UnlistedSessions uint64 `json:"unlisted_sessions"`
+	// Actors has the results of each distinct actor, so that a namesake shows. If a list has 101 items, there may be more.
+	Actors   []Group
+	Mentions []Mention
 }
 
 // A QuerySummary has the counts of the pages that were read. All of it is the node's word, and so is that no result is missing.
@@ -77,8 +134,7 @@ type QuerySummary struct {
 	TreeSize uint64
 	// From and Until are the period as the node read it. An open end is the zero time.
 	From, Until time.Time
-	// Open says why a result may be missing: unproved (always), partial, empty, missing_field, undecided, recorded_gap,
-	// unlisted_session.
+	// Open says why a result may be missing. QUERY-3 of clients/SPEC.md lists the codes, and later releases may add some.
 	Open []string
 	// AsOfTime is the time up to which the query covers what the ledger has received.
 	AsOfTime time.Time
@@ -86,6 +142,8 @@ type QuerySummary struct {
 	// but not nil if it would be conclusive.
 	Reasons []string
 	Notes   []QueryNote
+	// Sentences are the summary for people: the lines that `scribe query` prints. Their wording may change.
+	Sentences []string
 	// Zone is nil without [Query.Zone].
 	Zone *StreamZone
 	// Coverage has each log's events and longest silence. It is nil in a plain query, and before the first page.
@@ -96,152 +154,226 @@ type QuerySummary struct {
 	Sessions []Session
 }
 
+// A queryScope is what all pages of a query have in common, besides their descriptions.
+type queryScope struct {
+	TreeSize uint64 `json:"tree_size"`
+	FromMs   *int64 `json:"from_ms"`
+	UntilMs  *int64 `json:"until_ms"`
+	AsOfMs   *int64 `json:"as_of_ms"`
+	Zone     *StreamZone
+	Sessions []Session
+}
+
 type queryPage struct {
-	Entries    []ListedResult
-	Next       *string
-	TreeSize   uint64 `json:"tree_size"`
-	FromMs     *int64 `json:"from_ms"`
-	UntilMs    *int64 `json:"until_ms"`
-	Progress   struct{ Done, Total uint64 }
-	Empty      bool
-	Notes      []string
-	CodedNotes []QueryNote `json:"coded_notes"`
-	AsOfMs     *int64      `json:"as_of_ms"`
-	Reasons    []string
-	Zone       *StreamZone
-	Coverage   *Coverage
-	Names      *NameCounts
-	Sessions   []Session
+	queryScope
+	Entries     []ListedResult
+	Next, Carry *string
+	Progress    struct{ Done, Total uint64 }
+	// Unlike the summary's reasons, these also cover the pages before a cursor.
+	Reasons []string
 	// Raw, because encoding/json would merge two members of this name into a list that the node never sent.
 	Streams json.RawMessage
-	Counts  *pageCounts
+	Summary *pageSummary
 	Groups  *struct {
 		Values  []Group
 		Without uint64
 	}
 }
 
-// A tally sums the counts of all pages. Each page must begin where the previous page ended.
-type tally struct {
-	prefix, zone              string
-	hasPage, isWhole, isEmpty bool
-	// The query began at a cursor, so earlier pages are not counted.
-	isContinued bool
-	isDescribed bool
-	streams     []StreamDescription
-	done        uint64
-	notes       []string
-	early       EarlyCounts
-	// The period's beginning. Nil if it is open.
-	fromMs *int64
-	// Without MissingFields, Groups, Open and the silences.
-	sum QuerySummary
-	// Its counts are nil without CountBy.
-	groups groupCounts
-}
-
-func newTally(query Query) tally {
-	t := tally{prefix: query.Prefix, zone: query.Zone, isDescribed: query.Time == Described}
-	if query.CountBy != "" {
-		t.groups.counts = map[string]uint64{}
+type pageSummary struct {
+	Partial bool
+	Counts  *struct {
+		QueryCounts
+		EarlyCounts
 	}
-	return t
+	MissingFields             []string `json:"missing_fields"`
+	Open, Warnings, Sentences []string
+	Notes                     []QueryNote
+	Coverage                  *pageCoverage
+	Names                     *NameCounts
 }
 
-// checkScope checks what all pages of a query have in common.
-func (t *tally) checkScope(page *queryPage) error {
-	switch {
+type pageCoverage struct {
+	Unit string
+	Logs []struct {
+		LogCoverage
+		Silence *[2]int64
+	}
+}
+
+// queryPages is what a query keeps of the pages that it has read: the last summary, and the groups of all.
+type queryPages struct {
+	zone                              string
+	isContinued, isDescribed, isWhole bool
+	// Nil before the first page.
+	scope    *queryScope
+	streams  []StreamDescription
+	done     uint64
+	told     QuerySummary
+	early    EarlyCounts
+	warnings []string
+	// Its counts are nil without CountBy.
+	groups  groupCounts
+	without uint64
+	// The results that were erased or lost after their page. Each later summary of the node still counts them.
+	erased, lost uint64
+}
+
+func newQueryPages(query Query) queryPages {
+	p := queryPages{zone: query.Zone, isDescribed: query.Time == Described, told: QuerySummary{Open: []string{"unproved", "partial"}}}
+	if query.CountBy != "" {
+		p.groups.counts = map[string]uint64{}
+	}
+	return p
+}
+
+// isZone ignores case, which the node corrects in a zone's name. The offsets are not verified.
+func isZone(found *StreamZone, asked string) bool {
+	if asked == "" {
+		return found == nil
+	}
+	return found != nil && strings.EqualFold(found.Name, asked)
+}
+
+// check says whether a page with these descriptions can follow those that were read.
+func (p *queryPages) check(page *queryPage, streams []StreamDescription) error {
+	switch done, isLast := page.Progress.Done, page.Next == nil; {
+	case page.Summary == nil:
+		return unexpected("a page has no summary; hint: upgrade the node to 0.1.7 or later")
+	case page.Summary.Counts == nil || page.Summary.Open == nil:
+		return unexpected("a summary must have counts and open")
 	case page.AsOfMs == nil:
 		return unexpected("a page has no as_of_ms")
 	case *page.AsOfMs < 0 || *page.AsOfMs >= timeEnd:
 		return unexpected("as_of_ms is not a time, found %d", *page.AsOfMs)
-	case !isZone(page.Zone, t.zone):
+	case !isZone(page.Zone, p.zone):
 		return unexpected("a page has another zone than the query")
+	case p.scope != nil && !reflect.DeepEqual(page.queryScope, *p.scope):
+		return unexpected("a page differs from the first in its tree size, period, zone or sessions")
+	case p.scope != nil && !reflect.DeepEqual(streams, p.streams):
+		return unexpected("a page differs from the first in its streams")
+	case isLast && page.Reasons == nil:
+		return unexpected("the last page has no reasons")
+	// So a query has no more pages than the ledger has entries.
+	case !isLast && (done <= p.done || done > page.TreeSize):
+		return unexpected("a page does not lead to a next one: %d leaves are done, after %d", done, p.done)
+	case !isLast && page.Carry == nil:
+		return unexpected("a page has a next one, but no carry")
+	case !isLast && len(*page.Carry) > carryBytesMax:
+		return unexpected("a carry is limited to %d bytes, found %d", carryBytesMax, len(*page.Carry))
+	// If a proxy drops the carry, the node counts from the cursor on.
+	case page.Summary.Partial != (p.isContinued || !isLast):
+		return unexpected("a summary does not cover the pages that were read")
+	case p.groups.counts != nil && page.Groups == nil:
+		return unexpected("a page has no groups")
 	}
-	sum := &t.sum
-	isSame := page.TreeSize == sum.TreeSize && timeOf(page.AsOfMs).Equal(sum.AsOfTime) &&
-		timeOf(page.FromMs).Equal(sum.From) && timeOf(page.UntilMs).Equal(sum.Until) &&
-		reflect.DeepEqual(page.Zone, sum.Zone) && slices.Equal(page.Sessions, sum.Sessions) &&
-		slices.EqualFunc(page.Counts.Fields, sum.Fields, func(a, b FieldCount) bool { return a.Name == b.Name })
-	if t.hasPage && !isSame {
-		return unexpected("a page has another tree size, period, zone, sessions or fields than the first")
-	}
-	return checkSessions(page.Sessions)
+	return nil
 }
 
 // add takes all of the page, or nothing.
-func (t *tally) add(page *queryPage) error {
-	sum, counts, done := &t.sum, page.Counts, page.Progress.Done
-	if err := t.checkScope(page); err != nil {
-		return err
+func (p *queryPages) add(page *queryPage) error {
+	streams, err := readStreams(page.Streams, p.isDescribed)
+	if err == nil {
+		err = p.check(page, streams)
 	}
-	if page.Next == nil && page.Reasons == nil {
-		return unexpected("the last page has no reasons")
-	}
-	streams, err := readStreams(page.Streams, t.isDescribed)
 	if err != nil {
 		return err
 	}
-	if t.hasPage && !reflect.DeepEqual(streams, t.streams) {
-		return unexpected("a page has other descriptions than the first")
+	sent := page.Summary
+	told := QuerySummary{
+		QueryCounts: sent.Counts.QueryCounts, MissingFields: append([]string(nil), sent.MissingFields...),
+		TreeSize: page.TreeSize, From: timeOf(page.FromMs), Until: timeOf(page.UntilMs), AsOfTime: timeOf(page.AsOfMs),
+		Open: shownAll(sent.Open), Sentences: shownAll(sent.Sentences), Zone: page.Zone, Sessions: page.Sessions,
 	}
-	// So a query has no more pages than the ledger has entries.
-	if page.Next != nil && (done <= t.done || done > page.TreeSize) {
-		return unexpected("a page does not lead to a next one: %d leaves are done, after %d", done, t.done)
-	}
-	coverage, names := sum.Coverage, sum.Names
-	if t.isDescribed {
-		if coverage == nil {
-			coverage = noCoverage(streams)
-		}
-		if coverage, err = coverage.plus(page.Coverage); err != nil {
-			return err
-		}
-		if names, err = addNames(names, page.Names); err != nil {
-			return err
-		}
-	}
-	if t.groups.counts != nil {
-		if page.Groups == nil {
-			return unexpected("a page has no groups")
-		}
-		if err := t.groups.add(page.Groups.Values); err != nil {
-			return err
-		}
-		sum.Without += page.Groups.Without
-	}
-	for at, before := range sum.Fields {
-		counts.Fields[at].Events += before.Events
-		counts.Fields[at].Objects += before.Objects
-	}
-	sum.QueryCounts = QueryCounts{
-		Results: sum.Results + counts.Results, Events: sum.Events + counts.Events,
-		Erased: sum.Erased + counts.Erased, Lost: sum.Lost + counts.Lost,
-		Unreadable: sum.Unreadable + counts.Unreadable, Untimed: sum.Untimed + counts.Untimed,
-		Zoneless: sum.Zoneless + counts.Zoneless, ErasedResults: sum.ErasedResults + counts.ErasedResults,
-		Gaps: sum.Gaps + counts.Gaps, Fields: counts.Fields,
-	}
-	t.early.Early += counts.Early
-	t.early.Ahead += counts.Ahead
-	sum.TreeSize, sum.From, sum.Until = page.TreeSize, timeOf(page.FromMs), timeOf(page.UntilMs)
-	t.fromMs, sum.AsOfTime, sum.Zone, sum.Sessions = page.FromMs, timeOf(page.AsOfMs), page.Zone, page.Sessions
-	sum.Coverage, sum.Names = coverage, names
 	if page.Next == nil {
-		sum.Reasons = page.Reasons
+		told.Reasons = shownAll(page.Reasons)
 	}
-	for _, note := range page.CodedNotes {
-		if note.Text = shown(note.Text); len(sum.Notes) < notesMax && !slices.Contains(sum.Notes, note) {
-			sum.Notes = append(sum.Notes, note)
+	var warnings []string
+	for _, note := range sent.Notes {
+		note.Text = shown(note.Text)
+		told.Notes, warnings = append(told.Notes, note), append(warnings, note.Text)
+	}
+	if p.isDescribed {
+		told.Names = sent.Names
+		if told.Coverage, err = sent.Coverage.read(); err != nil {
+			return err
 		}
 	}
-	for _, note := range page.Notes {
-		if len(t.notes) < notesMax && !slices.Contains(t.notes, note) {
-			t.notes = append(t.notes, note)
+	if p.groups.counts != nil {
+		if err := p.groups.add(page.Groups.Values); err != nil {
+			return err
 		}
+		p.without += page.Groups.Without
 	}
-	t.streams = streams
-	t.hasPage, t.isWhole, t.isEmpty, t.done = true, page.Next == nil, page.Empty, done
+	// A copy, because a pointer into the page would keep its entries in memory.
+	p.scope, p.streams = new(page.queryScope), streams
+	p.told, p.early, p.warnings = told, sent.Counts.EarlyCounts, append(warnings, shownAll(sent.Warnings)...)
+	p.done, p.isWhole = page.Progress.Done, page.Next == nil
 	return nil
+}
+
+func shownAll(texts []string) []string {
+	all := make([]string, len(texts))
+	for at, text := range texts {
+		all[at] = shown(text)
+	}
+	return all
+}
+
+func (c *pageCoverage) read() (*Coverage, error) {
+	if c == nil {
+		return nil, unexpected("a page of a described query has no coverage")
+	}
+	end, isKnown := calendarEnds[c.Unit]
+	if !isKnown {
+		return nil, unexpected("the coverage of a page has an unknown unit: %s", shown(c.Unit))
+	}
+	isInvalid := func(run [2]int64) bool { return run[0] < 0 || run[1] <= 0 || run[1] > end-run[0] }
+	coverage := &Coverage{Unit: c.Unit}
+	for _, log := range c.Logs {
+		if slices.ContainsFunc(log.Runs, isInvalid) || log.Silence != nil && isInvalid(*log.Silence) {
+			return nil, unexpected("the coverage of a page has an invalid run in %s", shown(log.Keys))
+		}
+		if run := log.Silence; run != nil {
+			months, days := 0, int(run[0])
+			if c.Unit == "month" {
+				months, days = days, 0
+			}
+			log.LogCoverage.Silence = Silence{time.Unix(0, 0).UTC().AddDate(0, months, days), run[1]}
+		}
+		coverage.Logs = append(coverage.Logs, log.LogCoverage)
+	}
+	return coverage, nil
+}
+
+// erasedMeanwhile records that a result was erased after the node had sent its page.
+func (p *queryPages) erasedMeanwhile(isLost bool) {
+	if isLost {
+		p.lost++
+	} else {
+		p.erased++
+	}
+}
+
+func (p *queryPages) summary() QuerySummary {
+	summary, gone := p.told, p.erased+p.lost
+	summary.Results -= min(summary.Results, gone)
+	summary.Erased += p.erased
+	summary.Lost += p.lost
+	if gone > 0 && !slices.Contains(summary.Open, "undecided") {
+		// The node puts it after the first code, and after those for a page that is left and for missing fields.
+		at := 1 + min(len(summary.MissingFields), 1)
+		if p.isContinued || !p.isWhole {
+			at++
+		}
+		summary.Open = slices.Insert(slices.Clone(summary.Open), min(at, len(summary.Open)), "undecided")
+	}
+	summary.Without = p.without
+	for value, count := range p.groups.counts {
+		summary.Groups = append(summary.Groups, Group{value, count})
+	}
+	slices.SortFunc(summary.Groups, func(a, b Group) int { return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Value, b.Value)) })
+	return summary
 }
 
 // groupCounts has the results for each value. Adding a page costs only that page's values.
@@ -275,99 +407,4 @@ func (g *groupCounts) add(values []Group) error {
 	}
 	g.size, g.length = size, length
 	return nil
-}
-
-// erasedMeanwhile records that a result was erased after the node had sent its page.
-func (t *tally) erasedMeanwhile(isLost bool) {
-	t.sum.Results -= min(t.sum.Results, 1)
-	if isLost {
-		t.sum.Lost++
-	} else {
-		t.sum.Erased++
-	}
-}
-
-func (t *tally) isRole(field FieldCount) bool {
-	return t.isDescribed && slices.Contains(roleFields, field.Name)
-}
-
-func (t *tally) isMissing(field FieldCount) bool {
-	if t.isRole(field) {
-		return field.Objects > 0
-	}
-	// An event without its described time hides nothing: it is undecided if it could match.
-	return field.Events == 0 && !(t.isDescribed && field.Name == describedTimeField)
-}
-
-func (t *tally) summary() QuerySummary {
-	summary := t.sum
-	summary.Fields = slices.Clone(summary.Fields)
-	isPartial := t.isContinued || !t.isWhole
-	if summary.Coverage != nil && !isPartial {
-		endMs := summary.AsOfTime.UnixMilli() + 1
-		if !summary.Until.IsZero() {
-			endMs = min(endMs, summary.Until.UnixMilli())
-		}
-		summary.Coverage = summary.Coverage.inUnit(summary.Coverage.Unit)
-		summary.Coverage.findSilences(t.fromMs, endMs)
-	}
-	for _, field := range summary.Fields {
-		if t.isMissing(field) {
-			summary.MissingFields = append(summary.MissingFields, field.Name)
-		}
-	}
-	for value, count := range t.groups.counts {
-		summary.Groups = append(summary.Groups, Group{value, count})
-	}
-	slices.SortFunc(summary.Groups, func(a, b Group) int { return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Value, b.Value)) })
-	open := func(name string, applies bool) {
-		if applies {
-			summary.Open = append(summary.Open, name)
-		}
-	}
-	open("unproved", true)
-	open("partial", isPartial)
-	open("empty", t.isEmpty)
-	open("missing_field", len(summary.MissingFields) > 0)
-	open("undecided", max(summary.Erased, summary.Lost, summary.Unreadable, summary.Untimed) > 0)
-	open("recorded_gap", summary.Gaps > 0)
-	open("unlisted_session", summary.Names != nil && summary.Names.UnlistedSessions > 0)
-	return summary
-}
-
-// warnings say what may be a slip of the finger.
-func (t *tally) warnings() (texts []string) {
-	for _, note := range t.notes {
-		texts = append(texts, shown(note))
-	}
-	// The pages before a cursor may have had the fields that the remaining pages lack.
-	if t.isContinued {
-		return texts
-	}
-	if t.isEmpty {
-		text := fmt.Sprintf("nothing was written below «%s»", shown(t.prefix))
-		if t.prefix != "" && !strings.HasSuffix(t.prefix, "/") {
-			text += "; a name needs a / at its end to cover the keys below it"
-		}
-		return append(texts, text)
-	}
-	among := "read so far"
-	if t.isWhole {
-		among = "of this period"
-	}
-	if len(t.sum.Fields) > 0 && t.sum.Events == 0 {
-		return append(texts, fmt.Sprintf("there is no event %s with a value to look at", among))
-	}
-	for _, field := range t.sum.Fields {
-		text := fmt.Sprintf("no event %s has «%s»", among, shown(field.Name))
-		if t.isRole(field) {
-			text = fmt.Sprintf("«%s» is missing in %d of the events %s", field.Name, field.Objects, among)
-		} else if field.Objects > 0 {
-			text += "; it is an object: name a field below it"
-		}
-		if t.isMissing(field) {
-			texts = append(texts, text)
-		}
-	}
-	return texts
 }

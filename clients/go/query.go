@@ -145,7 +145,7 @@ func (r *QueryResults[T]) All() iter.Seq2[*T, error] {
 			return
 		}
 		scan.hasBegun = true
-		for left := cmp.Or(scan.Limit, math.MaxInt); left != 0 && !scan.tally.isWhole; {
+		for left := cmp.Or(scan.Limit, math.MaxInt); left != 0 && !scan.pages.isWhole; {
 			told, err := scan.page(min(left, partLinesMax))
 			if err != nil {
 				yield(nil, err)
@@ -180,14 +180,14 @@ func (r *QueryResults[T]) All() iter.Seq2[*T, error] {
 }
 
 // Summary has the counts of the pages that were read so far. Do not modify what it refers to while pages remain.
-func (r *QueryResults[T]) Summary() QuerySummary { return r.scan.tally.summary() }
+func (r *QueryResults[T]) Summary() QuerySummary { return r.scan.pages.summary() }
 
 // EarlyCounts has two more counts of the pages that were read so far.
-func (r *QueryResults[T]) EarlyCounts() EarlyCounts { return r.scan.tally.early }
+func (r *QueryResults[T]) EarlyCounts() EarlyCounts { return r.scan.pages.early }
 
 // Count lets the node count what All has not read, without sending it, and returns the whole summary.
 func (r *QueryResults[T]) Count() (QuerySummary, error) {
-	for r.scan.hasBegun = true; !r.scan.tally.isWhole; {
+	for r.scan.hasBegun = true; !r.scan.pages.isWhole; {
 		if _, err := r.scan.page(0); err != nil {
 			return r.Summary(), err
 		}
@@ -207,7 +207,7 @@ type scan struct {
 	// The ledger's times that a result can have, without endMs.
 	firstMs, endMs      int64
 	last                *uint64
-	tally               tally
+	pages               queryPages
 	hasBegun, hasWarned bool
 	// The node's cursor after the last page that was read, and after the last page that All has read. Nil at the end.
 	next, resumeAt *string
@@ -220,7 +220,7 @@ type scan struct {
 
 func newScan(ctx context.Context, ledger *Ledger, query Query) *scan {
 	query, err := query.withNames()
-	s := &scan{Query: query, ctx: ctx, ledger: ledger, call: newCall(http.MethodGet, "/v1/query"), tally: newTally(query), invalid: err}
+	s := &scan{Query: query, ctx: ctx, ledger: ledger, call: newCall(http.MethodGet, "/v1/query"), pages: newQueryPages(query), invalid: err}
 	for name, text := range map[string]string{"prefix": s.Prefix, "filter": s.Filter, "time": s.Time, "zone": s.Zone, "count_by": s.CountBy} {
 		if text != "" {
 			s.call.query.Set(name, text)
@@ -306,7 +306,7 @@ func (s *scan) page(limit int) ([]ListedResult, error) {
 		return nil, err
 	}
 	page := &queryPage{}
-	if json.Unmarshal(text, page) != nil || page.Entries == nil || page.Counts == nil {
+	if json.Unmarshal(text, page) != nil || page.Entries == nil {
 		return nil, unexpected("the page of a query cannot be read")
 	}
 	if len(page.Entries) > limit {
@@ -318,8 +318,8 @@ func (s *scan) page(limit int) ([]ListedResult, error) {
 			return nil, err
 		}
 	}
-	isFirst := !s.tally.hasPage
-	if err := s.tally.add(page); err != nil {
+	isFirst := s.pages.scope == nil
+	if err := s.pages.add(page); err != nil {
 		return nil, err
 	}
 	s.pageRoles = roles
@@ -329,6 +329,8 @@ func (s *scan) page(limit int) ([]ListedResult, error) {
 	}
 	if s.next = page.Next; page.Next != nil {
 		s.call.query.Set("cursor", *page.Next)
+		s.call.method, s.call.body = http.MethodPost, []byte(*page.Carry)
+		s.call.header.Set("Content-Type", "text/plain")
 	}
 	if s.Progress != nil {
 		s.Progress(page.Progress.Done, page.Progress.Total)
@@ -341,7 +343,7 @@ func (s *scan) warnOnce() {
 		return
 	}
 	s.hasWarned = true
-	for _, text := range s.tally.warnings() {
+	for _, text := range s.pages.warnings {
 		s.warn(text)
 	}
 }
@@ -410,7 +412,7 @@ func (s *scan) checked(version *Version, told *ListedResult) (*QueryResult, erro
 	case s.Undecided:
 		queried.Undecided = "erased"
 	case told.ErasedBy == 0:
-		s.tally.erasedMeanwhile(erased.Lost())
+		s.pages.erasedMeanwhile(erased.Lost())
 		return nil, nil
 	}
 	return &QueryResult{Entry{Version: *erased.Version}, queried}, nil

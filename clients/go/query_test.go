@@ -142,9 +142,9 @@ func TestQuery(t *testing.T) {
 		log.SetOutput(&logged)
 		defer log.SetOutput(os.Stderr)
 		for _, asked := range []struct{ prefix, filter, said, open string }{
-			{"log/a", "usr:ann", "no event of this period has «usr»", "missing_field"},
-			{"log/a", "org:1", "«org»; it is an object", "missing_field"},
-			{"log", "", "nothing was written below «log»; a name needs a /", "empty"},
+			{"log/a", "usr:ann", "No event has “usr”", "missing_field"},
+			{"log/a", "org:1", "it is an object", "missing_field"},
+			{"log", "", "Nothing was written to log. Add a trailing", "empty"},
 		} {
 			query, told := Query{Prefix: asked.prefix, Filter: asked.filter}, ""
 			found := must(collect(ledger.Query(ctx, query), resultIndex))(t)
@@ -185,7 +185,7 @@ func TestQuery(t *testing.T) {
 		for said, change := range map[string]func(object){
 			"1 leaves are done, after 1": func(page object) { page["progress"] = object{"done": 1} },
 			"leaves are done, after 0":   func(page object) { page["progress"] = object{"done": next()} },
-			"another tree size":          func(page object) { page["tree_size"] = next() },
+			"differs from the first":     func(page object) { page["tree_size"] = next() },
 			"may have 1000 entries":      func(page object) { page["entries"] = slices.Repeat(page["entries"].([]any), 501) },
 		} {
 			_, err := collect(through(t, "", change).Unverified().Query(ctx, Query{Prefix: "log/a", CountBy: "did"}), listedIndex)

@@ -344,11 +344,13 @@ export interface QuerySummary {
   readonly until: Date | null;
   /** The query covers what the ledger had received by this time. Null before the first page. */
   readonly asOfTime: Date | null;
-  /** Why a result may be missing: `unproved` (always), `partial`, `empty`, `missing_field`, `undecided`, `recorded_gap`, `unlisted_session`. */
+  /** Why a result may be missing. QUERY-3 of clients/SPEC.md lists the codes, and later releases may add some. */
   readonly open: readonly string[];
   /** Why a signed result of this query would be inconclusive; empty if it would not. Null before the last page. */
   readonly reasons: readonly string[] | null;
   readonly notes: readonly QueryNote[];
+  /** The summary for people: the lines that `scribe query` prints. Their wording may change. */
+  readonly sentences: readonly string[];
   /** Null without the option `zone`. */
   readonly zone: Zone | null;
   /** In a described query, after the first page: each log's events and longest silence. */

@@ -1,12 +1,11 @@
 // Downloads a signed result (docs/format-results.md). No signature, receipt or value is verified here.
 import { target } from './bytes.js';
-import { TIME_FIELD } from './described.js';
 import { exact, InvalidArgument, parse, show, UnexpectedAnswer, VerificationFailed } from './errors.js';
 import { builtin, replaceFile } from './files.js';
 import { PART_LENGTH_MAX } from './find.js';
 import { trimFilter } from './names.js';
 import { checkOptions } from './options.js';
-import { isZone, RULES } from './page.js';
+import { isZone } from './pages.js';
 import { OPTIONS, toParameters, toWhole } from './query.js';
 
 /**
@@ -14,6 +13,9 @@ import { OPTIONS, toParameters, toWhole } from './query.js';
  * @typedef {import('../index.js').DownloadOptions} DownloadOptions
  * @typedef {ReturnType<typeof toParameters> & { limit?: number }} Question
  */
+
+/** Under older rules the same filter finds fewer events, so no file with them is accepted. */
+const RULES = 3;
 
 const PAGE_RANGE = /(?:^|\n)\{"result":"[^\n]*?\\nrange (\d+) (\d+)\\n/g;
 
@@ -52,7 +54,7 @@ function checkQuestion(part, asked) {
     zone: 'zone' in found === !asked.described && isZone(found.zone, asked.zone),
     prefix: found.prefix === (asked.prefix ?? ''),
     filter: found.filter === trimFilter(asked.filter ?? ''),
-    time: asked.described ? found.time === TIME_FIELD : unquoted(found.time) === unquoted(asked.time ?? null),
+    time: asked.described ? found.time === '@time' : unquoted(found.time) === unquoted(asked.time ?? null),
     from_ms: isMoment(found.from_ms, asked.from),
     until_ms: isMoment(found.until_ms, asked.until),
     since: found.since === (asked.since ?? null),

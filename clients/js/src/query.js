@@ -1,6 +1,5 @@
 // Queries by a filter: the question, the requests, and the check of each result. Only the node reads the filter.
 import { fromMember, target } from './bytes.js';
-import { rolesOf } from './described.js';
 import { stoppable } from './ending.js';
 import { Erased, exact, InvalidArgument, listOf, parse, show, showTyped, UnexpectedAnswer, VerificationFailed } from './errors.js';
 import { covers } from './evidence.js';
@@ -8,7 +7,7 @@ import { parseTime } from './field.js';
 import { PART_LENGTH_MAX } from './find.js';
 import { filterWith } from './names.js';
 import { checkOptions } from './options.js';
-import { Tally } from './pages.js';
+import { Pages, textsOf } from './pages.js';
 
 /**
  * @typedef {import('./requests.js').Requests} Requests
@@ -148,7 +147,8 @@ class Scan {
     this.#progress = options.progress;
     this.#warn = options.onWarning ?? ((/** @type {string} */ text) => console.warn(`scribe-ledger: ${text}`));
     [this.#cursor, this.#last] = splitCursor(options.cursor);
-    this.tally = new Tally(this.#asked.prefix ?? '', this.#asked.count_by !== undefined, this.#cursor !== undefined, Boolean(this.#asked.described), this.#asked.zone);
+    const { count_by: countBy, described, zone } = this.#asked;
+    this.pages = new Pages({ hasGroups: countBy !== undefined, isContinued: this.#cursor !== undefined, isDescribed: Boolean(described), zone });
   }
 
   /** The node's cursor with the index of the last result, so that the next call can check the order across calls. */
@@ -164,7 +164,7 @@ class Scan {
    */
   async *results(requests, reader) {
     if (!this.#limit) return await this.count(requests);
-    for (let left = this.#limit; left && !this.tally.isWhole;) {
+    for (let left = this.#limit; left && !this.pages.isWhole;) {
       const entries = await this.#page(requests, Math.min(left, PAGE));
       this.#resumeAt = this.#cursor;
       this.#canResume = !entries.length;
@@ -173,7 +173,7 @@ class Scan {
         const told = {
           eventTime: entry.event_ms == null ? null : new Date(entry.event_ms),
           undecided: entry.undecided ?? null,
-          ...this.#asked.described && { roles: rolesOf(entry) },
+          ...this.#asked.described && { roles: { who: textsOf(entry.roles, 'who'), what: textsOf(entry.roles, 'what'), object: textsOf(entry.roles, 'object') } },
         };
         const result = 'prove' in reader ? this.#checked(proved[at], named[at], told)
           : Object.assign(reader.read(entry), told, told.undecided === 'lost' && { lost: true });
@@ -193,14 +193,14 @@ class Scan {
    * @param {Requests} requests
    */
   async count(requests) {
-    while (!this.tally.isWhole) await this.#page(requests, 0);
+    while (!this.pages.isWhole) await this.#page(requests, 0);
     this.#warnOnce();
   }
 
   #warnOnce() {
     if (this.#hasWarned) return;
     this.#hasWarned = true;
-    for (const text of this.tally.warnings()) this.#warn(text);
+    for (const text of this.pages.warnings) this.#warn(text);
   }
 
   /**
@@ -212,17 +212,18 @@ class Scan {
     const read = async (/** @type {any} */ answer) => parse(await answer.text(PART_LENGTH_MAX));
     // `not_found` says that the ledger has no descriptions.
     const missing = this.#asked.described && 'possible';
-    const page = await requests.call(target('/v1/query', { ...this.#asked, limit, cursor: this.#cursor }), { read, missing });
+    const carried = this.pages.carry && { method: 'POST', headers: { 'content-type': 'text/plain' }, body: this.pages.carry };
+    const page = await requests.call(target('/v1/query', { ...this.#asked, limit, cursor: this.#cursor }), { read, missing, ...carried });
     const entries = listOf(page, 'entries');
     if (entries.length > limit) throw new UnexpectedAnswer(`a page may have ${limit} entries, found ${entries.length}`);
     for (const entry of entries) exact(entry?.index);
-    const { at } = this.#asked, isFirst = this.tally.treeSize === undefined;
-    this.tally.add(page);
+    const { at } = this.#asked, isFirst = this.pages.treeSize === null;
+    this.pages.add(page);
     this.#cursor = page.next ?? undefined;
     if (isFirst && typeof at === 'number' && page.tree_size < at) {
       this.#warn(`at=${at} is inside a transaction and was rounded down to ${page.tree_size}; hint: to get the next page, pass cursor`);
     }
-    this.#progress?.(this.tally.progress.done, this.tally.progress.total);
+    this.#progress?.(this.pages.progress.done, this.pages.progress.total);
     return entries;
   }
 
@@ -246,7 +247,7 @@ class Scan {
     asked(index >= since && (typeof at !== 'number' || index < at), 'whose index was not asked for');
     asked(isInPeriod && ms >= msOf(appended, 0) && ms <= msOf(at, Infinity), 'whose time was not asked for');
     if (isErased && named.erasedBy === undefined && !undecided) {
-      this.tally.erasedMeanwhile(lost);
+      this.pages.erasedMeanwhile(lost);
       return null;
     }
     const reason = !undecided ? null : !isErased ? told.undecided : lost ? 'lost' : 'erased';
@@ -270,7 +271,7 @@ export function query(requests, reader, prefix, filter, given) {
   const count = async () => {
     await results.return();
     await scan.count(requests.until(options.signal));
-    return scan.tally.summary();
+    return scan.pages.summary();
   };
-  return Object.defineProperties(results, { summary: { get: () => scan.tally.summary() }, cursor: { get: () => scan.cursor() }, count: { value: count } });
+  return Object.defineProperties(results, { summary: { get: () => scan.pages.summary() }, cursor: { get: () => scan.cursor() }, count: { value: count } });
 }

@@ -80,32 +80,17 @@ describe('described queries with a real node', { skip: !process.env.SCRIBE && 'S
     assert.deepEqual(found.map(({ undecided, roles }) => [undecided, roles]), [['erased', { who: [], what: [], object: [] }]]);
   });
 
-  test('[QUERY-14] only an event that lacks a role makes it missing; in quotes or in a plain query, the name is a field', async () => {
-    for (const [prefix, filter, described, missing, warning] of [
-      ['renamed', '@who:ann', true, ['@who'], '«@who» is missing in 1 of the events of this period'],
-      ['unknown', '@who:ann', true, [], undefined],
-      ['renamed', '"@who":ann', true, ['"@who"'], 'no event of this period has «"@who"»'],
-      ['renamed', '@who:ann @time:1', false, ['@who', '@time'], 'no event of this period has «@time»'],
-    ]) {
-      const told = [], summary = await ledger.query(prefix, filter, { described, onWarning: (text) => told.push(text) }).count();
-      const found = [summary.missingFields, summary.open.includes('missing_field'), told.findLast((text) => text.includes('«'))];
-      assert.deepEqual(found, [missing, missing.length > 0, warning]);
-    }
-  });
-
-  test('[QUERY-4] the notes of all pages, each once, and at most 100', async (t) => {
-    const notes = (start, length) => Array.from({ length }, (_, n) => `note ${start + n}`), told = [];
-    let pages = 0;
-    change(t, shortPages, eachPage((page) => page.notes = notes(30 * pages++, 80)));
-    await collect(ledger.query('log/', '', { described: true, onWarning: (text) => told.push(text) }));
-    assert.deepEqual(told, notes(0, 100));
+  test('[QUERY-14] a role that an event lacks is a missing field', async () => {
+    const told = [], summary = await ledger.query('renamed', '@who:ann', { described: true, onWarning: (text) => told.push(text) }).count();
+    assert.deepEqual([summary.missingFields, summary.open.includes('missing_field')], [['@who'], true]);
+    assert.match(told.join(), /“@who” is missing in 1 of/);
   });
 
   test('[QUERY-13] descriptions or roles that are missing, change or repeat', async (t) => {
     let pages = 0;
     for (const [described, changePage, message] of [
       [true, (page) => delete page.streams, /no list "streams"/],
-      [true, (page) => page.streams[0].time = `t${pages++}`, /other descriptions/],
+      [true, (page) => page.streams[0].time = `t${pages++}`, /first in its streams/],
       [true, (page) => page.streams.push(page.streams[0]), /two descriptions/],
       [true, (page) => page.streams.push(null), /no keys/],
       [true, (page) => delete page.entries[0].roles, /list of texts/],

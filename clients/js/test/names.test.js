@@ -7,7 +7,7 @@ import { after, before, describe, test } from 'node:test';
 import { Rig } from '../../../tests/rig/nodes.mjs';
 import { connect } from '../src/index.js';
 import { filterWith } from '../src/names.js';
-import { Tally } from '../src/pages.js';
+import { Pages } from '../src/pages.js';
 import { problem } from './fake.js';
 
 const [NAMES, PAGES, LOGS] = ['names', 'pages', 'logs'].map((name) => JSON.parse(readFileSync(new URL(`../../../testdata/clients/${name}.json`, import.meta.url))));
@@ -16,25 +16,27 @@ const QUIET = { onWarning() {} };
 
 const showSilence = (silence) => silence ? `${silence.first.toISOString().slice(0, 10)} ${silence.length}` : '';
 
-function summaryOf({ all, pages }) {
-  const tally = new Tally('', false, false, true, undefined);
+/** Yields after each page. */
+function* read(pages) {
+  const found = new Pages({ hasGroups: false, isContinued: false, isDescribed: true });
   for (const [at, page] of pages.entries()) {
-    tally.add({ ...PAGES.base, progress: { done: at + 1, total: 9 }, next: at + 1 < pages.length ? 'more' : null, ...all, ...page });
+    const partial = at + 1 < pages.length, summary = { ...PAGES.summary, partial, ...page.in_summary };
+    found.add({ ...PAGES.base, ...partial && { next: 'more', carry: 'sums' }, progress: { done: at + 1, total: 9 }, summary, ...page });
+    yield found;
   }
-  return tally.summary();
 }
 
-test('[QUERY-7] [QUERY-19] [QUERY-20] [QUERY-21] sums, units, silences and limits', () => {
-  for (const one of PAGES.valid) {
-    const { coverage, names, open } = summaryOf(one), logs = coverage.logs.map(({ keys, runs, silence }) => [keys, runs, showSilence(silence)]);
-    assert.deepEqual([coverage.unit, logs, open], [one.unit, one.logs, one.open ?? ['unproved']], one.name);
-    const actors = names?.actors.map(({ value, count }) => `${value}:${count}`);
-    const mentions = names?.mentions.map(({ keys, field, count }) => `${keys} ${field}:${count}`).join(' ');
-    const said = names && `whole ${names.whole}, unlisted ${names.unlistedSessions}, ${actors.length} actors from ${actors[0]} to ${actors.at(-1)}, mentions ${mentions}`;
-    assert.equal(said, one.names ?? null);
-  }
-  const tooMany = { error: 'limited to 10000', pages: [{ sessions: Array(10_001).fill({ name: 'K', index: 1 }) }] };
-  for (const one of [...PAGES.invalid, tooMany]) assert.throws(() => summaryOf(one), { name: 'UnexpectedAnswer', message: new RegExp(one.error) });
+test('[QUERY-6] [QUERY-18] [QUERY-20] unknown codes are passed on, and a lost result stays out of each later summary', () => {
+  const steps = read(PAGES.valid);
+  steps.next().value.erasedMeanwhile(true);
+  const { results, lost, open, reasons, coverage, sentences } = steps.next().value.summary();
+  assert.deepEqual([results, lost, open], [4, 1, ['unproved', 'missing_field', 'undecided', 'newer']]);
+  assert.deepEqual([reasons, showSilence(coverage.logs[0].silence), sentences], [['newer'], '2026-06-01 10', ['5 events.', '', '\\u{1b}[2J']]);
+});
+
+test('[QUERY-7] [QUERY-19] [QUERY-21] [QUERY-22] pages that a client refuses', () => {
+  const tooLong = { error: 'carry is limited', pages: [{ carry: 'x'.repeat(16 * 2 ** 20 + 1) }, {}] };
+  for (const { pages, error } of [...PAGES.invalid, tooLong]) assert.throws(() => [...read(pages)], { name: 'UnexpectedAnswer', message: new RegExp(error) });
 });
 
 describe('names and coverage with a real node', { skip: !process.env.SCRIBE && 'SCRIBE does not name the binary', timeout: 180_000 }, () => {
@@ -65,8 +67,7 @@ describe('names and coverage with a real node', { skip: !process.env.SCRIBE && '
   });
   after(() => rig.close());
 
-  test('[NAME-1] [QUERY-18] [QUERY-19] [QUERY-20] [QUERY-21] all ways to match a name, added up over several pages', async (t) => {
-    change(t, (url) => url.replace(/limit=\d\d+/, 'limit=2'));
+  test('[NAME-1] [QUERY-18] [QUERY-19] [QUERY-20] [QUERY-21] all ways to match a name', async () => {
     const ann = { who: 'ann', ...PERIOD, ...QUIET }, results = ledger.query('audit/', '', ann);
     const found = await Array.fromAsync(results), { names, sessions, reasons, open, coverage, asOfTime } = results.summary;
     assert.deepEqual(found.map(({ eventTime }) => eventTime.getUTCDate()), [10, 5, 3, 2, 1]);
@@ -79,19 +80,36 @@ describe('names and coverage with a real node', { skip: !process.env.SCRIBE && '
       ['audit/auth', 1, 1, 0, '2026-03-06 9'], ['audit/aws', 3, 5, 0, '2026-03-03 7'], ['audit/okta', 1, 2, 1, '2026-03-04 11'], ['audit/quiet', 0, 0, 0, '2026-03-01 14'],
     ]);
     assert.ok(found[0].time <= asOfTime && asOfTime <= new Date());
-
-    const first = ledger.query('audit/', '', { ...ann, limit: 2 });
-    assert.deepEqual([(await Array.fromAsync(first)).length, first.summary.reasons], [2, null]);
-    const rest = await ledger.query('audit/', '', { ...ann, cursor: first.cursor }).count();
-    assert.deepEqual([rest.reasons, [first.summary, rest].flatMap((part) => part.coverage.logs).filter(({ silence }) => silence)], [[], []]);
     const payroll = ledger.query('audit/aws', 'user:role OR user:bob', { ...ann, who: ['ann', 'cy'], object: 'payroll' });
     assert.deepEqual(await Array.fromAsync(payroll, (one) => one.json().key), ['K1']);
   });
 
-  test('[QUERY-3] [QUERY-18] a recorded gap, and a stream without a description', async () => {
-    const { reasons, open, gaps, coverage, notes } = await ledger.query('gapped/', '', { who: 'ann', ...QUIET }).count();
-    assert.deepEqual([reasons, open, gaps, coverage.logs[0].gaps], [['undecided', 'recorded_gap'], ['unproved', ...reasons], 1, 1]);
-    assert.ok(notes.some(({ code, key }) => code === 'undescribed' && key === 'gapped/new'));
+  test('[QUERY-3] [QUERY-5] [QUERY-18] any split into pages gives the same summary', async (t) => {
+    const gone = await ledger.put('gapped/app', '{"at":"2026-03-02T10:00:00Z","user":"ann"}');
+    await ledger.erase({ key: 'gapped/app', index: gone.index, tombstones: false });
+    const options = { who: 'ann', countBy: 'user', at: (await ledger.checkpoint()).size, ...PERIOD, ...QUIET };
+    const whole = await ledger.query('', '', options).count();
+    let pagesBefore = Infinity;
+    for (const size of [1, 2, 4]) {
+      change(t, (url) => url.replace('limit=1000', `limit=${size}`));
+      const progress = t.mock.fn(), results = ledger.query('', '', { ...options, progress });
+      assert.deepEqual([(await Array.fromAsync(results)).length, results.summary], [6, whole]);
+      assert.ok(progress.mock.callCount() > 1 && progress.mock.callCount() < pagesBefore);
+      pagesBefore = progress.mock.callCount();
+    }
+    const { reasons, open, erased, gaps, coverage, names, groups, notes, sentences } = whole;
+    assert.deepEqual([reasons, open], [['undecided', 'recorded_gap'], ['unproved', ...reasons]]);
+    assert.deepEqual([erased, gaps, coverage.logs.at(-1).gaps, names.session, groups.get('ann')], [1, 1, 1, 1, 2]);
+    assert.ok(notes.some(({ code, key }) => code === 'undescribed' && key === 'gapped/new') && coverage.logs[0].silence);
+    assert.match(sentences[0], /^6 events/);
+  });
+
+  test('[QUERY-10] [QUERY-18] [QUERY-20] a query that is continued from a cursor is partial, but has the reasons of all pages', async () => {
+    const ann = { who: 'ann', ...PERIOD, ...QUIET }, first = ledger.query('audit/', '', { ...ann, limit: 2 });
+    assert.deepEqual([(await Array.fromAsync(first)).length, first.summary.reasons], [2, null]);
+    const rest = await ledger.query('audit/', '', { ...ann, cursor: first.cursor }).count();
+    assert.deepEqual([rest.results, rest.open, rest.reasons], [3, ['unproved', 'partial'], []]);
+    assert.ok(![first.summary, rest].flatMap((part) => part.coverage.logs).some(({ silence }) => silence));
   });
 
   test('[NAME-2] [NAME-3] the command builds the same text', async () => {
@@ -153,12 +171,13 @@ describe('names and coverage with a real node', { skip: !process.env.SCRIBE && '
     assert.ok(!existsSync(path));
   });
 
-  test('[QUERY-21] the client waits while the node collects sessions', async (t) => {
+  test('[QUERY-21] [QUERY-22] the client waits while the node collects sessions, and repeats a POST with its carry', async (t) => {
     let requests = 0;
     const { body, ...overloaded } = problem(429, 'overloaded');
-    t.mock.method(globalThis, 'fetch', async (url, options) => ++requests % 3 ? new Response(JSON.stringify(body), overloaded) : real(url, options));
-    assert.equal((await ledger.query('audit/', '', { who: 'ann', ...PERIOD, ...QUIET }).count()).results, 5);
+    t.mock.method(globalThis, 'fetch', async (url, options) => ++requests % 3 ? new Response(JSON.stringify(body), overloaded) : real(url.replace('limit=1000', 'limit=3'), options));
+    const results = ledger.unverified.query('audit/', '', { who: 'ann', ...PERIOD, ...QUIET });
+    assert.deepEqual([(await Array.fromAsync(results)).length, results.summary.results], [5, 5]);
     await download('audit/', '', { who: 'ann', ...PERIOD });
-    assert.deepEqual([verdict(), requests >= 6], [[5, []], true]);
+    assert.deepEqual([verdict(), requests >= 9], [[5, []], true]);
   });
 });

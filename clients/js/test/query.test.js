@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { Rig } from '../../../tests/rig/nodes.mjs';
-import { Groups } from '../src/groups.js';
 import { connect, Included, InvalidArgument } from '../src/index.js';
+import { Groups } from '../src/pages.js';
 
 const MARCH = { time: 'at', fromTime: '2026-03-01', until: new Date('2026-04-01') };
 const EVENTS = [
@@ -94,8 +94,8 @@ describe('queries with a real node', { skip: !process.env.SCRIBE && 'SCRIBE does
 
     const march = ledger.query('log/a', 'user:ann', MARCH);
     assert.deepEqual(await collect(march, ({ eventTime }) => eventTime.getUTCDate()), [4, 2]);
-    const { treeSize, asOfTime, ...summary } = march.summary;
-    assert.ok(treeSize > at[8] && asOfTime <= new Date());
+    const { treeSize, asOfTime, sentences, ...summary } = march.summary;
+    assert.ok(treeSize > at[8] && asOfTime <= new Date() && sentences[0].startsWith('2 events'));
     assert.deepEqual(summary, {
       results: 2, events: 5, erased: 1, lost: 1, unreadable: 1, untimed: 1, zoneless: 1, early: 0, ahead: 0, missingFields: [], groups: null, without: 0,
       fields: ['user', 'at'].map((name) => ({ name, events: 4, objects: 0 })), from: new Date(MARCH.fromTime), until: MARCH.until, open,
@@ -111,9 +111,9 @@ describe('queries with a real node', { skip: !process.env.SCRIBE && 'SCRIBE does
   test('[QUERY-4] [QUERY-8] [LIFE-3] a mistyped name is no clean zero; a wrong question is refused', async (t) => {
     const warn = t.mock.method(console, 'warn', () => {});
     for (const [prefix, filter, said, name] of [
-      ['log/a', 'usr:ann', /no event of this period has «usr»/, 'missing_field'],
-      ['log/a', 'org:1', /«org»; it is an object/, 'missing_field'],
-      ['log', '', /nothing was written below «log»; a name needs a \//, 'empty'],
+      ['log/a', 'usr:ann', /No event has “usr”/, 'missing_field'],
+      ['log/a', 'org:1', /it is an object/, 'missing_field'],
+      ['log', '', /Nothing was written to log. Add a trailing/, 'empty'],
     ]) {
       warn.mock.resetCalls();
       for (const client of [ledger, ledger.unverified]) assert.deepEqual(await collect(client.query(prefix, filter)), []);
@@ -121,7 +121,7 @@ describe('queries with a real node', { skip: !process.env.SCRIBE && 'SCRIBE does
       assert.deepEqual(warn.mock.calls.map((call) => said.test(call.arguments[0])), [true, true, true]);
     }
     const onWarning = (text) => assert.fail(text);
-    await assert.rejects(collect(ledger.query('log/a', '-usr:ann', { limit: 1, onWarning })), /no event read so far has «usr»/);
+    await assert.rejects(collect(ledger.query('log/a', '-usr:ann', { limit: 1, onWarning })), /No event read so far has “usr”/);
     await assert.rejects(collect(ledger.query('log/a', 'user:ann did!=login')), ({ code, filterAt }) => code === 'invalid_argument' && filterAt[0] >= 9);
     for (const options of [{ fromTime: 'yesterday' }, { fromTime: 5 }, { until: new Date(NaN) }, { fromTime: '2026-03-01', until: '2026-03-01' },
       { fromIndex: '2026-03-01' }, { at: '24h' }, { limit: -1 }, { complete: true }, { count_by: 'did' }, { oldestFirst: 'no' }]) {
@@ -142,7 +142,7 @@ describe('queries with a real node', { skip: !process.env.SCRIBE && 'SCRIBE does
     for (const [change, name, message] of [
       [(page) => page.progress.done = 1, 'UnexpectedAnswer', /does not lead/],
       [(page) => page.progress.done = 1e9 + count++, 'UnexpectedAnswer', /does not lead/],
-      [(page) => page.tree_size = 1e9 + count++, 'UnexpectedAnswer', /another tree size/],
+      [(page) => page.tree_size = 1e9 + count++, 'UnexpectedAnswer', /differs from the first/],
       [(page) => page.entries = Array(1001).fill(page.entries[0]), 'UnexpectedAnswer', /may have 1000 entries/],
     ]) {
       changePages(t, shortPages, change);
@@ -188,7 +188,7 @@ describe('queries with a real node', { skip: !process.env.SCRIBE && 'SCRIBE does
       await collect(found);
       assert.deepEqual([found.summary.early, found.summary.ahead, found.summary.from], [2, 3, new Date('2999-01-01T00:00:00.500Z')]);
     }
-    changePages(t, String, (page) => Object.assign(page.counts, { early: undefined, ahead: undefined }));
+    changePages(t, String, (page) => Object.assign(page.summary.counts, { early: undefined, ahead: undefined }));
     await assert.rejects(ledger.query('due', '', { time: 'at', fromTime: '2999-01-01' }).count(), { name: 'UnexpectedAnswer', message: /early/ });
   });
 });

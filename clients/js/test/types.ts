@@ -35,7 +35,7 @@ const together: Included[] = await ledger.transaction().put('a', 'b').check('c',
 `${together[0].replayed} ${(await ledger.keys()).answers.length}`;
 const queried = ledger.query('audit/', 'user:ann', { fromTime: '24h', until: new Date(), countBy: 'action', progress: (done, total) => done / total });
 for await (const event of queried) `${event.receipt} ${event.eventTime?.getTime()} ${event.undecided}`;
-`${queried.summary.missingFields.length} ${(await ledger.unverified.query('').count()).groups?.get('login')}`;
+`${queried.summary.missingFields.length} ${queried.summary.sentences.join()} ${(await ledger.unverified.query('').count()).groups?.get('login')}`;
 const described = ledger.query('audit/', '@who:ann', { described: true });
 for await (const event of described) `${event.roles?.who.join()} ${described.summary.streams?.[0]?.zone?.offsets.length}`;
 const { coverage, names, reasons, sessions } = await ledger.query('audit/', '', { who: ['ann', 'u-1'], object: 'payroll' }).count();

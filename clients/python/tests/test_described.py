@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import warnings
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from itertools import count
@@ -48,13 +47,6 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
         yield found
 
 
-def counted(results: Any) -> tuple[scribe.QuerySummary, list[str]]:
-    with warnings.catch_warnings(record=True) as told:
-        warnings.simplefilter("always")
-        summary = results.count()
-    return summary, [str(one.message) for one in told if one.category is scribe.QueryWarning]
-
-
 def test_results(node: Node, liar: Liar, connect: Any) -> None:  # noqa: F811
     """[QUERY-12] times, roles and descriptions over several pages; a plain query sends and shows none of them"""
     ledger, paths = connect(liar.url, vkey=node.vkey), []
@@ -83,27 +75,10 @@ def test_erased_meanwhile(node: Node, liar: Liar, connect: Any, request: pytest.
 
 
 def test_missing(ledger: Any) -> None:
-    """[QUERY-14] only an event that lacks a role makes it missing; in quotes or in a plain query, the name is a field"""
-    for prefix, text, described, missing, warning in [
-        ("renamed", "@who:ann", True, ("@who",), "«@who» is missing in 1 of the events of this period"),
-        ("unknown", "@who:ann", True, (), None),
-        ("renamed", '"@who":ann', True, ('"@who"',), 'no event of this period has «"@who"»'),
-        ("renamed", "@who:ann @time:1", False, ("@who", "@time"), "no event of this period has «@time»"),
-    ]:
-        summary, told = counted(ledger.query(prefix, text, described=described))
-        assert summary.missing_fields == missing and ("missing_field" in summary.open) == bool(missing)
-        assert warning in told if warning else not any("«" in one for one in told)
-
-
-def test_notes(node: Node, liar: Liar, connect: Any) -> None:  # noqa: F811
-    """[QUERY-4] the notes of all pages, each once, and at most 100"""
-    liar.path, starts = short_pages, count(0, 30)
-    liar.answer = pages(
-        lambda page: page.update(notes=[f"note {n}" for start in [next(starts)] for n in range(start, start + 80)])
-    )
-    with pytest.warns(scribe.QueryWarning) as told:
-        list(connect(liar.url, vkey=node.vkey).query("log/", described=True))
-    assert [str(one.message) for one in told] == [f"note {n}" for n in range(100)]
+    """[QUERY-14] a role that an event lacks is a missing field"""
+    with pytest.warns(scribe.QueryWarning, match="“@who” is missing in 1 of"):
+        summary = ledger.query("renamed", "@who:ann", described=True).count()
+    assert summary.missing_fields == ("@who",) and "missing_field" in summary.open
 
 
 def test_wrong_pages(node: Node, liar: Liar, connect: Any) -> None:  # noqa: F811
@@ -112,7 +87,7 @@ def test_wrong_pages(node: Node, liar: Liar, connect: Any) -> None:  # noqa: F81
     liar.path = short_pages
     for described, change, said in [
         (True, lambda page: page.pop("streams"), "no streams"),
-        (True, lambda page: page["streams"][0].update(time=f"t{next(numbers)}"), "other descriptions"),
+        (True, lambda page: page["streams"][0].update(time=f"t{next(numbers)}"), "first in its streams"),
         (True, lambda page: page["streams"].append(page["streams"][0]), "two descriptions"),
         (True, lambda page: page["streams"].append(None), "no keys"),
         (True, lambda page: page["entries"][0].pop("roles"), "no roles"),

@@ -18,7 +18,7 @@ from test_query import pages, short_pages
 import scribe_ledger as scribe
 from conftest import VECTORS, Node
 from scribe_ledger.names import filter_with
-from scribe_ledger.pages import Tally
+from scribe_ledger.pages import CARRY_BYTES_MAX, Pages
 
 pytestmark = pytest.mark.filterwarnings("ignore::scribe_ledger.QueryWarning")
 
@@ -34,9 +34,8 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
         yield found
 
 
-def test_whole_person(node: Node, liar: Liar, connect: Any) -> None:  # noqa: F811
-    """[NAME-1] [QUERY-18] [QUERY-19] [QUERY-20] [QUERY-21] all ways to match a name, added up over several pages"""
-    ledger, liar.path = connect(liar.url, vkey=node.vkey), short_pages
+def test_whole_person(ledger: Any) -> None:
+    """[NAME-1] [QUERY-18] [QUERY-19] [QUERY-20] [QUERY-21] all ways to match a name"""
     results = ledger.query("audit/", who="ann", **PERIOD)
     found, summary = list(results), results.summary
     assert [one.event_time.day for one in found] == [10, 5, 3, 2, 1]
@@ -53,21 +52,37 @@ def test_whole_person(node: Node, liar: Liar, connect: Any) -> None:  # noqa: F8
         ("audit/quiet", 0, 0, 0, (date(2026, 3, 1), 14)),
     ]
     assert found[0].time <= summary.as_of_time <= datetime.now(UTC)
-
-    first = ledger.query("audit/", who="ann", limit=2, **PERIOD)
-    assert len(list(first)) == 2 and first.summary.reasons is None
-    rest = ledger.query("audit/", who="ann", cursor=first.cursor, **PERIOD).count()
-    assert rest.reasons == () and not any(log.silence for part in (first.summary, rest) for log in part.coverage.logs)
     payroll = ledger.query("audit/aws", "user:role OR user:bob", who=["ann", "cy"], object="payroll", **PERIOD)
     assert [one.json()["key"] for one in payroll] == ["K1"]
 
 
-def test_reasons(ledger: Any) -> None:
-    """[QUERY-3] [QUERY-18] a recorded gap, and a stream without a description"""
-    summary = ledger.query("gapped/", who="ann").count()
-    assert summary.reasons == ("undecided", "recorded_gap") and summary.open == ("unproved", *summary.reasons)
-    assert summary.gaps == summary.coverage.logs[0].gaps == 1
-    assert ("undescribed", "gapped/new") in [note[:2] for note in summary.notes]
+def test_any_split(node: Node, liar: Liar, connect: Any) -> None:  # noqa: F811
+    """[QUERY-3] [QUERY-5] [QUERY-18] any split into pages gives the same summary"""
+    ledger, summaries, counts = connect(liar.url, vkey=node.vkey), [], []
+    gone = ledger.put("gapped/app", '{"at":"2026-03-02T10:00:00Z","user":"ann"}')
+    ledger.erase("gapped/app", index=gone.index, tombstones=False)
+    options = {"who": "ann", "count_by": "user", "at": ledger.checkpoint().size, **PERIOD}
+    for size in (1, 2, 4):
+        liar.path, seen = lambda path: path.replace("limit=1000", f"limit={size}"), []
+        results = ledger.query("", progress=lambda done, _: seen.append(done), **options)
+        assert len(list(results)) == 6
+        summaries.append(results.summary)
+        counts.append(len(seen))
+    whole = ledger.query("", **options).count()
+    assert summaries == [whole] * 3 and counts[0] > counts[1] > counts[2] > 1
+    assert whole.reasons == ("undecided", "recorded_gap") and whole.open == ("unproved", *whole.reasons)
+    assert whole.erased and (whole.gaps, whole.coverage.logs[-1].gaps, whole.names.session, whole.groups["ann"]) == (1, 1, 1, 2)
+    assert ("undescribed", "gapped/new") in [note[:2] for note in whole.notes] and whole.coverage.logs[0].silence
+    assert whole.sentences[0].startswith("6 events")
+
+
+def test_continued(ledger: Any) -> None:
+    """[QUERY-10] [QUERY-18] [QUERY-20] a query that is continued from a cursor is partial, but has the reasons of all pages"""
+    first = ledger.query("audit/", who="ann", limit=2, **PERIOD)
+    assert len(list(first)) == 2 and first.summary.reasons is None
+    rest = ledger.query("audit/", who="ann", cursor=first.cursor, **PERIOD).count()
+    assert (rest.results, rest.open, rest.reasons) == (3, ("unproved", "partial"), ())
+    assert not any(log.silence for part in (first.summary, rest) for log in part.coverage.logs)
 
 
 def test_filter_text(node: Node, ledger: Any, tmp_path: Path) -> None:
@@ -142,36 +157,39 @@ def test_older_rules(node: Node, liar: Liar, connect: Any, tmp_path: Path) -> No
 
 
 def test_collecting_sessions(node: Node, liar: Liar, connect: Any, tmp_path: Path) -> None:  # noqa: F811
-    """[QUERY-21] the client waits while the node collects sessions"""
+    """[QUERY-21] [QUERY-22] the client waits while the node collects sessions, and repeats a POST with its carry"""
     ledger = connect(liar.url, vkey=node.vkey).unverified
-    liar.overloads = 2
-    assert ledger.query("audit/", who="ann", **PERIOD).count().results == 5 and not liar.overloads
+    liar.path, liar.overloads = short_pages, 2
+    results = ledger.query("audit/", who="ann", progress=lambda *_: setattr(liar, "overloads", 1), **PERIOD)
+    assert len(list(results)) == results.summary.results == 5
     liar.overloads = 2
     ledger.download_signed_result(tmp_path / "result", "audit/", who="ann", **PERIOD)
     assert verdict(tmp_path / "result", node.vkey) == (5, []) and not liar.overloads
 
 
-def summary_of(case: dict[str, Any]) -> Any:
-    tally = Tally("", False, is_continued=False, is_described=True, zone=None)
-    for done, page in enumerate(case["pages"], 1):
-        place = {"progress": {"done": done, "total": 9}, "next": "more" if done < len(case["pages"]) else None}
-        tally.add(PAGES["base"] | place | case.get("all", {}) | page)
-    return tally.summary()
+def read(pages: list[dict[str, Any]]) -> Iterator[Pages]:
+    """Yields after each page."""
+    found = Pages(has_groups=False, is_continued=False, is_described=True, zone=None)
+    for done, page in enumerate(pages, 1):
+        following = {"next": "more", "carry": "sums"} if done < len(pages) else {}
+        summary = PAGES["summary"] | {"partial": bool(following)} | page.get("in_summary", {})
+        found.add(PAGES["base"] | following | {"progress": {"done": done, "total": 9}, "summary": summary} | page)
+        yield found
 
 
-def test_pages() -> None:
-    """[QUERY-7] [QUERY-19] [QUERY-20] [QUERY-21] sums, units, silences and limits"""
-    for case in PAGES["valid"]:
-        summary = summary_of(case)
-        logs = [[log.keys, [*map(list, log.runs)], " ".join(map(str, log.silence or ()))] for log in summary.coverage.logs]
-        assert (summary.coverage.unit, logs) == (case["unit"], case["logs"]), case["name"]
-        assert list(summary.open) == case.get("open", ["unproved"]) and (summary.names is not None) == ("names" in case)
-        if names := summary.names:
-            actors = [f"{value}:{count}" for value, count in names.actors.items()]
-            mentions = " ".join(f"{keys} {field}:{count}" for (keys, field), count in names.mentions.items())
-            counts = f"whole {names.whole}, unlisted {names.unlisted_sessions}"
-            assert f"{counts}, {len(actors)} actors from {actors[0]} to {actors[-1]}, mentions {mentions}" == case["names"]
-    too_many = {"error": "limited to 10000", "pages": [{"sessions": [{"name": "K", "index": 1}] * 10_001}]}
-    for case in [*PAGES["invalid"], too_many]:
+def test_valid_pages() -> None:
+    """[QUERY-6] [QUERY-18] [QUERY-20] unknown codes are passed on, and a lost result stays out of each later summary"""
+    steps = read(PAGES["valid"])
+    next(steps).erased_meanwhile(is_lost=True)
+    summary = next(steps).summary()
+    assert (summary.results, summary.lost, summary.open) == (4, 1, ("unproved", "missing_field", "undecided", "newer"))
+    assert (summary.reasons, summary.coverage.logs[0].silence) == (("newer",), (date(2026, 6, 1), 10))
+    assert summary.sentences == ("5 events.", "", r"\u{1b}[2J")
+
+
+def test_invalid_pages() -> None:
+    """[QUERY-7] [QUERY-19] [QUERY-21] [QUERY-22] pages that a client refuses"""
+    too_long = {"error": "carry is limited", "pages": [{"carry": "x" * (CARRY_BYTES_MAX + 1)}, {}]}
+    for case in [*PAGES["invalid"], too_long]:
         with pytest.raises(scribe.UnexpectedAnswer, match=case["error"]):
-            summary_of(case)
+            list(read(case["pages"]))

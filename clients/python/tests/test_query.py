@@ -62,7 +62,7 @@ def short_pages(path: str) -> str:
 
 def pages(change: Callable[[dict[str, Any]], object]) -> Callable[[str, bytes], bytes]:
     def forge(path: str, body: bytes) -> bytes:
-        if not path.startswith("GET /v1/query"):
+        if " /v1/query" not in path:
             return body
         change(page := json.loads(body))
         return json.dumps(page).encode()
@@ -115,9 +115,9 @@ def test_results(node: Node, liar: Liar, connect: Any, written: Any, tmp_path: P
 def test_mistakes(ledger: Any, written: Any) -> None:
     """[QUERY-4] [QUERY-8] a mistyped name is no clean zero, also the second time; a wrong question is refused"""
     for prefix, text, said, name in [
-        ("log/a", "usr:ann", "no event of this period has «usr»", "missing_field"),
-        ("log/a", "org:1", "«org»; it is an object", "missing_field"),
-        ("log", "", "nothing was written below «log»; a name needs a /", "empty"),
+        ("log/a", "usr:ann", "No event has “usr”", "missing_field"),
+        ("log/a", "org:1", "it is an object", "missing_field"),
+        ("log", "", "Nothing was written to log. Add a trailing", "empty"),
     ]:
         with warnings.catch_warnings(record=True) as caught:
             warnings.simplefilter("default")
@@ -125,7 +125,7 @@ def test_mistakes(ledger: Any, written: Any) -> None:
                 assert list(client.query(prefix, text)) == []
             assert name in ledger.query(prefix, text).count().open
         assert [said in str(one.message) for one in caught if one.category is scribe.QueryWarning] == [True] * 3
-    with pytest.warns(scribe.QueryWarning, match="no event read so far has «usr»"):
+    with pytest.warns(scribe.QueryWarning, match="No event read so far has “usr”"):
         assert len(list(ledger.query("log/a", "-usr:ann", limit=1))) == 1
     with pytest.warns(scribe.QueryWarning, match="only a star"):
         assert list(ledger.query("log/a", 'user:"a*"')) == []
@@ -172,7 +172,7 @@ def test_lies(node: Node, liar: Liar, connect: Any, written: Any, monkeypatch: p
     for change, error, said in [
         (lambda page: page["progress"].update(done=1), scribe.UnexpectedAnswer, "does not lead"),
         (lambda page: page["progress"].update(done=10**9 + next(count)), scribe.UnexpectedAnswer, "does not lead"),
-        (lambda page: page.update(tree_size=10**9 + next(count)), scribe.UnexpectedAnswer, "another tree size"),
+        (lambda page: page.update(tree_size=10**9 + next(count)), scribe.UnexpectedAnswer, "differs from the first"),
         (lambda page: page["entries"].extend(page["entries"] * 500), scribe.UnexpectedAnswer, "may have 1000 entries"),
         (lambda page: page["groups"].update(values=values(next(count), 6_000, 1)), scribe.Refused, "found 12,000 with"),
         (lambda page: page["groups"].update(values=values(next(count), 3, 2**20)), scribe.Refused, "found 6 with"),
@@ -206,6 +206,6 @@ def test_early_and_ahead(node: Node, liar: Liar, connect: Any) -> None:  # noqa:
         results = ledger.unverified.query("due", time="at", from_time=moment, from_index=since)
         assert (len(list(results)), results.summary.early, results.summary.ahead) == (3, 2, 3)
         assert results.summary.from_time == datetime(2999, 1, 1, microsecond=500_000, tzinfo=UTC)
-    liar.answer = pages(lambda page: [page["counts"].pop(name) for name in ("early", "ahead")])
+    liar.answer = pages(lambda page: [page["summary"]["counts"].pop(name) for name in ("early", "ahead")])
     with pytest.raises(scribe.UnexpectedAnswer, match="early"):
         ledger.query("due", time="at", from_time="2999-01-01", from_index=since).count()

@@ -182,17 +182,19 @@ class SentPage:
     indexes: frozenset[int]
     sessions: list[Json]
     as_of_ms: int | None
-    """None if the page has older rules."""
+    is_current: bool
+    """False if the page lacks what an older release did not send."""
 
     @staticmethod
     def of(reply: Reply) -> SentPage:
         page = json.loads(reply.body)
         indexes = frozenset(entry["index"] for entry in page["entries"])
-        return SentPage(page.get("streams"), indexes, page.get("sessions", []), page.get("as_of_ms"))
+        is_current = "as_of_ms" in page and "summary" in page and ("carry" in page or not page["next"])
+        return SentPage(page.get("streams"), indexes, page.get("sessions", []), page.get("as_of_ms"), is_current)
 
     def continues(self, first: SentPage) -> bool:
         is_same = (self.streams, self.sessions, self.as_of_ms) == (first.streams, first.sessions, first.as_of_ms)
-        return is_same and self.as_of_ms is not None and self.has_valid_streams()
+        return is_same and self.is_current and self.has_valid_streams()
 
     def has_valid_streams(self) -> bool:
         return self.streams is not None and len({stream["keys"] for stream in self.streams}) == len(self.streams)

@@ -217,7 +217,7 @@ class Judge:
 
     def check_plain(self, result: Json, found: list[Json]) -> None:
         # A client with a filter applies a plain filter to each result, whatever the page says.
-        valid = takewhile(lambda page: page.as_of_ms is not None and (self.has_filter or page.streams is None), self.pages)
+        valid = takewhile(lambda page: page.is_current and (self.has_filter or page.streams is None), self.pages)
         self.check_pages(result, found, list(valid))
         for entry in found:
             need(entry.get("event_ms") in (None, self.entries[entry["index"]]["timestamp_ms"]), "a result has another time")

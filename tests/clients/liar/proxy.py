@@ -14,7 +14,7 @@ from typing import Any
 from urllib.parse import parse_qsl, quote, urlsplit
 
 from described import SentPage, false_streams, flipped, to_json, with_streams
-from queries import STALLS_MAX, other_queries, stalled
+from queries import STALLS_MAX, other_page_requests, restarted, stalled
 from searches import Evidence, other_questions
 from sessions import PAGE_LIES, PageChange
 from signed import SignedResults
@@ -228,7 +228,7 @@ class Liar(ThreadingHTTPServer):
         if request.path == "/v1/find":
             choices = [replace(request, query=other) for other in other_questions(query, self.random)]
         if request.path == "/v1/query":
-            choices = [replace(request, query=other) for other in other_queries(query)]
+            choices = other_page_requests(request)
         if "since" in query:
             choices.append(replace(request, query=query | {"since": str(self.random.randrange(400))}))
         for name in set(headers) & {"if-match", "if-none-match", "scribe-meta-by"}:
@@ -324,7 +324,7 @@ class Liar(ThreadingHTTPServer):
         if request.path != "/v1/query":
             return None
         self.stalls += 1
-        first = self.honest(replace(request, query={name: text for name, text in request.query.items() if name != "cursor"}))
+        first = self.honest(restarted(request))
         return stalled(first, self.stalls) if first.status == 200 and self.stalls < STALLS_MAX else problem(400, "bad_request")
 
     def flip(self, request: Request) -> Reply | None:
@@ -351,7 +351,7 @@ class Liar(ThreadingHTTPServer):
 
     def deny(self, request: Request) -> Reply | None:
         """Says that there is no such thing."""
-        return problem(404, "not_found") if request.method == "GET" or request.path == "/v1/receipts" else None
+        return problem(404, "not_found") if request.method == "GET" or request.path in ("/v1/receipts", "/v1/query") else None
 
     def hide(self, request: Request) -> Reply | None:
         """Calls an entry of a watch one of the ledger's own, and says the same in the bundle of leaves."""

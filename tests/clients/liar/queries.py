@@ -8,7 +8,7 @@ from random import Random
 from typing import Any
 
 from searches import NAMES
-from wire import Reply
+from wire import Reply, Request
 
 Json = dict[str, Any]
 PREFIXES = ["e/", "e/", "e/1", "f/"]
@@ -25,6 +25,12 @@ def some_query(random: Random) -> Json:
     return {"call": "query", "prefix": prefix, "filter": chosen, "oldest_first": random.random() < 0.4} | paging
 
 
+def restarted(request: Request) -> Request:
+    """The request for the first page, which has neither cursor nor carry."""
+    headers = {name: text for name, text in request.headers.items() if name != "content-type"}
+    return Request("GET", request.path, {name: text for name, text in request.query.items() if name != "cursor"}, headers)
+
+
 def other_queries(query: dict[str, str]) -> list[dict[str, str]]:
     """The same query, but for one parameter."""
     changes = [{"prefix": prefix} for prefix in PREFIXES] + [{"filter": text} for text in FILTERS if text]
@@ -34,6 +40,13 @@ def other_queries(query: dict[str, str]) -> list[dict[str, str]]:
     # Without its cursor, the node sends the first page again.
     others += [{name: text for name, text in query.items() if name != "cursor"}] * 12
     return [other for other in others if other != query]
+
+
+def other_page_requests(request: Request) -> list[Request]:
+    """The same request for a page, but for one parameter or the carry."""
+    others = [replace(request, query=other) for other in other_queries(request.query)]
+    uncarried = [replace(request, body=b"")] * 3 if request.body else []
+    return [other if "cursor" in other.query else restarted(other) for other in others] + uncarried
 
 
 def covers(prefix: str, key: str) -> bool:
@@ -55,6 +68,7 @@ def matches(terms: str, entry: Json) -> bool:
 def stalled(first: Reply, count: int) -> Reply:
     """An empty page with a new cursor, and no more leaves done than the last."""
     page = json.loads(first.body)
-    page |= {"entries": [], "next": f"stalled-{count}", "progress": page["progress"] | {"done": 1}}
+    page |= {"entries": [], "next": f"stalled-{count}", "carry": "stalled", "progress": page["progress"] | {"done": 1}}
     page["counts"]["results"] = 0
+    page["summary"]["partial"] = True
     return replace(first, body=json.dumps(page).encode())

@@ -47,17 +47,18 @@ def plant(first: Json, random: Random) -> PageChange | None:
 
 
 def paint(first: Json, random: Random) -> PageChange | None:
-    if not first.get("coverage", {}).get("logs"):
+    if not first["summary"].get("coverage", {}).get("logs"):
         return None
-    log = first["coverage"]["logs"][0]
+    log = first["summary"]["coverage"]["logs"][0]
     edits: list[Json] = [
         {"events": 900, "runs": [[20_513, 9]]},
         {"runs": [[0, 2**40]]},
         {"runs": [[9, 2], [1, 2]]},
+        {"silence": [2**40, 1]},
         {"keys": "g/"},
     ]
     coverage = random.choice([*({"unit": "day", "logs": [log | edit]} for edit in edits), {"unit": "week", "logs": []}, None])
-    return lambda page: page | {"coverage": coverage}
+    return lambda page: page | {"summary": page["summary"] | {"coverage": coverage}} if "summary" in page else page
 
 
 def postdate(first: Json, random: Random) -> PageChange | None:
@@ -66,7 +67,7 @@ def postdate(first: Json, random: Random) -> PageChange | None:
 
 def downgrade(first: Json, random: Random) -> PageChange | None:
     added = ("as_of_ms", "reasons", "coded_notes", "coverage", "names", "sessions")
-    removed = random.choice([added, added[:1]])
+    removed = random.choice([(*added, "summary", "carry"), added[:1], added[:1], ("summary", "carry"), ("carry",)])
     return lambda page: {name: value for name, value in page.items() if name not in removed}
 
 

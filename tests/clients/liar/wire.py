@@ -20,7 +20,9 @@ class Request:
     body: bytes = b""
 
     def route(self) -> str:
-        return self.method + " " + re.sub(r"^(/v1/keys/|/tile/)[^/]+(/\d.*)?", r"\1*", self.path)
+        # The first page of a query is a GET and the later ones are POSTs, and a lie may exchange them.
+        method = "GET" if self.path == "/v1/query" else self.method
+        return method + " " + re.sub(r"^(/v1/keys/|/tile/)[^/]+(/\d.*)?", r"\1*", self.path)
 
     def question(self) -> str:
         """The same for two requests that ask the same."""

@@ -25,9 +25,10 @@ PROXIES = PATH_PROXIES | {"allows only GET and POST": POST_ONLY}
 REWRITTEN_KEYS = ("/a", "a//b", "a/../b")
 # It turns the second key into an unknown route.
 KEYS = ("plain", "audit/app", *REWRITTEN_KEYS)
-# How many versions each call writes. The key of a read gets one beforehand.
+# How many versions each call writes.
 WRITES = {"put": 1, "delete": 1, "put_many": 1, "append one": 1, "append two": 2}
-READS = ("get", "latest", "history")
+# How many the key of each read gets beforehand. A query reads its second page with a POST.
+READS = {"get": 1, "latest": 1, "history": 1, "query": 2}
 
 
 class Case(NamedTuple):
@@ -48,7 +49,7 @@ CASES = [Case(*parts) for parts in product(PROXIES, [*WRITES, *READS], KEYS)]
 def expected(case: Case) -> Result:
     if case.proxy not in PATH_PROXIES:
         return Result.FAILS if case.call in ("put", "delete") else Result.PASSES
-    if case.key in ("plain", *REWRITTEN_KEYS) or case.call in ("put_many", "append one", "append two"):
+    if case.key in ("plain", *REWRITTEN_KEYS) or case.call in ("put_many", "append one", "append two", "query"):
         return Result.PASSES
     # The other calls have the percent-encoded key in their path.
     return Result.FAILS
@@ -71,7 +72,7 @@ def make_calls(language: str, binary: Binary, node: Node, urls: Mapping[str, str
     """Makes each call on a key that ends in `@DIRECTORY.POSITION`. Returns `ok` or the error for each."""
     label = directory.name
     calls = [{"url": urls[case.proxy], "call": case.call, "key": f"{case.key}@{label}.{at}"} for at, case in enumerate(CASES)]
-    values = "".join(json.dumps({"key": call["key"], "value": "a"}) + "\n" for call in calls if call["call"] in READS)
+    values = "".join((json.dumps({"key": call["key"], "value": "a"}) + "\n") * READS.get(call["call"], 0) for call in calls)
     node.require("POST", "/v1/entries?wait=published", values, {"Content-Type": "application/x-ndjson"})
     directory.mkdir()
     variables = {"LEDGER_VKEY": node.ask(binary, "vkey").strip(), "CALLS": json.dumps(calls)}
@@ -95,7 +96,7 @@ def stored_keys(node: Node) -> dict[str, list[str]]:
 def result_of(case: Case, printed: str, keys: list[str]) -> Result:
     if set(keys) - {case.key}:
         return Result.WRITES_TO_ANOTHER_KEY
-    return Result.PASSES if printed == "ok" and len(keys) == WRITES.get(case.call, 1) else Result.FAILS
+    return Result.PASSES if printed == "ok" and len(keys) == (WRITES | READS)[case.call] else Result.FAILS
 
 
 def faults(binary: Binary, languages: list[str]) -> Iterator[str]:

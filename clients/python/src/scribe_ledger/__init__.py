@@ -9,7 +9,6 @@ ledger.put("invoice/42", "100 EUR")
 from .arrow import export_parquet
 from .asynchronous import AsyncLedger, connect_async
 from .blocking import Ledger, connect
-from .coverage import Coverage, LogCoverage, Silence
 from .entries import (
     Appended,
     Checkpoint,
@@ -39,11 +38,10 @@ from .errors import (
 )
 from .find import CompleteMatches, Match, Matches, UnverifiedMatch
 from .forget import ForgetPlan, Forgotten, HeldPart, OrderStatus, WaitingRequests
-from .names import NameCounts, Session
+from .pages import Coverage, FieldCount, LogCoverage, NameCounts, QueryNote, QuerySummary, Session, Silence
 from .query import QueryResult, UnverifiedQueryResult
 from .results import AsyncQueryResults, QueryResults, QueryWarning
 from .summary import SearchSummary
-from .pages import FieldCount, QueryNote, QuerySummary
 from .transaction import Transaction
 from .watching import AsyncWatch
 

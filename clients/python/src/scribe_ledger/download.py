@@ -9,16 +9,17 @@ from functools import partial
 
 from .answers import Json, member
 from .core import Core, get
-from .described import TIME_FIELD
 from .draft import Draft
 from .errors import InvalidArgument, UnexpectedAnswer, VerificationFailed, visible
 from .field import parse_time
 from .find import PART_MAX
 from .names import FILTER_SPACE
+from .pages import is_zone
 from .query import QueryOptions, Scan
-from .rules import RULES, is_zone
 from .steps import Answer, Run, Steps
 
+# Under older rules the same filter finds fewer events, so no file with them is accepted.
+RULES = 3
 _PAGE_RANGE = re.compile(rb'^\{"result":".*?\\nrange (\d{1,20}) (\d{1,20})\\n', re.MULTILINE)
 
 
@@ -71,7 +72,7 @@ def _check_question(part: bytes, asked: Json) -> int:
         "zone": ("zone" in found) != is_described and is_zone(found.get("zone"), asked["zone"]),
         "prefix": found.get("prefix") == (asked["prefix"] or ""),
         "filter": found.get("filter") == (asked["filter"] or "").strip(FILTER_SPACE),
-        "time": found.get("time") == TIME_FIELD if is_described else _unquoted(found.get("time")) == _unquoted(asked["time"]),
+        "time": found.get("time") == "@time" if is_described else _unquoted(found.get("time")) == _unquoted(asked["time"]),
         # A node rounds a size down to the end of a transaction.
         "at": not isinstance(asked["at"], int) or at <= asked["at"],
     }

@@ -11,14 +11,13 @@ from typing import Any, TypedDict
 
 from .answers import Json, json_object, member, number, unverified_members
 from .core import PAGE, Core, get
-from .described import ROLES, roles_of
 from .entries import EPOCH, Entry, Included, Unverified, load_value, save_with_receipt, to_time, value_members
 from .errors import Erased, InvalidArgument, UnexpectedAnswer, VerificationFailed, visible
 from .field import parse_time
 from .find import PART_MAX
 from .names import filter_with
+from .pages import ROLES, YEAR_10000_MS, Pages, texts_of
 from .steps import Emit, Steps
-from .pages import YEAR_10000_MS, Tally
 from .verify import Proof
 
 Moment = datetime | timedelta | str
@@ -212,9 +211,8 @@ class Scan:
         self._can_resume = False
         self.rounding_warning: str | None = None
         """Set by the first page if the node has rounded `at` down. The results issue it and clear it."""
-        self.tally = Tally(
-            prefix,
-            self._asked["count_by"] is not None,
+        self.pages = Pages(
+            has_groups=self._asked["count_by"] is not None,
             is_continued=self._cursor is not None,
             is_described=self._described,
             zone=self._asked["zone"],
@@ -236,7 +234,7 @@ class Scan:
         left = self._limit
         if left == 0:
             yield from self.count()
-        while left != 0 and not self.tally.is_whole:
+        while left != 0 and not self.pages.is_whole:
             told = yield from self._page(min(left or PAGE, PAGE))
             self._resume_at, self._can_resume = self._cursor, not told
             proofs = (yield from self._core.prove([(one.key_bytes, one.index) for one in told])) if verified and told else []
@@ -249,11 +247,13 @@ class Scan:
 
     def count(self) -> Steps[None]:
         """Reads the remaining pages without their entries."""
-        while not self.tally.is_whole:
+        while not self.pages.is_whole:
             yield from self._page(0)
 
     def _page(self, limit: int) -> Steps[list[UnverifiedQueryResult]]:
         call = get("/v1/query", self._asked | {"limit": limit, "cursor": self._cursor}, limit=PART_MAX)
+        if (carry := self.pages.carry) is not None:
+            call = replace(call, method="POST", headers={"content-type": "text/plain"}, body=carry)
         if self._described:
             # `not_found` says that the ledger has no descriptions.
             call = replace(call, missing="possible")
@@ -261,8 +261,8 @@ class Scan:
         told = [_told(view, self._described) for view in member(page, "entries", list)]
         if len(told) > limit:
             raise UnexpectedAnswer(f"a page may have {limit} entries, found {len(told)}")
-        is_first = self.tally.tree_size is None
-        self.tally.add(page)
+        is_first = self.pages.tree_size is None
+        self.pages.add(page)
         if is_first and self._size is not None and page["tree_size"] < self._size:
             self.rounding_warning = (
                 f"at={self._size} is inside a transaction and was rounded down to {page['tree_size']}; "
@@ -270,7 +270,7 @@ class Scan:
             )
         self._cursor = page.get("next")
         if self._progress:
-            self._progress(*self.tally.progress)
+            self._progress(*self.pages.progress)
         return told
 
     def _checked(self, told: UnverifiedQueryResult, proof: Proof) -> Steps[QueryResult | None]:
@@ -296,7 +296,7 @@ class Scan:
             members = value_members(proof, value)
             return QueryResult(**members, event_ms=event_ms, undecided=told.undecided, roles=told.roles)
         if told.erased_by is None and not self._undecided:
-            self.tally.erased_meanwhile(value.lost)
+            self.pages.erased_meanwhile(value.lost)
             return None
         reason = ("lost" if value.lost else "erased") if self._undecided else None
         # The page may still have the roles of a value that was erased since.
@@ -313,5 +313,5 @@ def _told(view: Json, is_described: bool) -> UnverifiedQueryResult:
     reason = member(view, "undecided", str) if view.get("undecided") is not None else None
     members = unverified_members(view)
     members["lost"] |= reason == "lost"
-    roles = roles_of(view) if is_described else None
+    roles = {role: texts_of(member(view, "roles", dict), role) for role in ROLES} if is_described else None
     return UnverifiedQueryResult(**members, event_ms=number(view, "event_ms"), undecided=reason, roles=roles)

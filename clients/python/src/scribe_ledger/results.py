@@ -7,9 +7,9 @@ import warnings
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator, Iterator
 from typing import Any, TypeVar
 
+from .pages import QuerySummary
 from .query import Scan
 from .steps import Steps
-from .pages import QuerySummary
 
 T = TypeVar("T")
 
@@ -25,7 +25,7 @@ class _Results:
     @property
     def summary(self) -> QuerySummary:
         """The counts of the pages that were read so far."""
-        return self._scan.tally.summary()
+        return self._scan.pages.summary()
 
     @property
     def cursor(self) -> str | None:
@@ -40,7 +40,7 @@ class _Results:
         self._scan.rounding_warning = None
         if has_ended and not self._has_warned:
             self._has_warned = True
-            texts += self._scan.tally.warnings()
+            texts += self._scan.pages.warnings
         for text in texts:
             caller = sys._getframe(2)
             # `warnings.warn` would keep silent when the same line asks again, as in a notebook.

@@ -16,6 +16,10 @@ const CALLS = {
   get: (ledger, key) => ledger.get(key),
   latest: async (ledger, key) => (await ledger.latest(key)).version,
   history: async (ledger, key) => (await all(ledger.history(key))).length,
+  async query(ledger, key) {
+    const results = ledger.query(key, '', { limit: 1 });
+    return (await all(results)).length && (await results.count()).results === 2;
+  },
 };
 
 const ledgers = {};

@@ -14,6 +14,7 @@ CALLS = {
     "get": lambda ledger, key: ledger.get(key),
     "latest": lambda ledger, key: ledger.latest(key).version,
     "history": lambda ledger, key: list(ledger.history(key)),
+    "query": lambda ledger, key: next(results := ledger.query(key, limit=1)) and results.count().results == 2,
 }
 
 calls = json.loads(os.environ["CALLS"])

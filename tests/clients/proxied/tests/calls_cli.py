@@ -17,6 +17,7 @@ def command_of(call: str, key: str) -> tuple[list[str], str]:
         "get": (["get", key, "--included"], ""),
         "latest": (["get", key], ""),
         "history": (["history", key, "--included"], ""),
+        "query": (["query", key], ""),
     }[call]
 
 

@@ -50,6 +50,12 @@ func call(ledger *scribe.Ledger, name, key string) error {
 		return err
 	case "history":
 		return firstError(ledger.History(ctx, key))
+	case "query":
+		results := ledger.Query(ctx, scribe.Query{Prefix: key, Limit: 1})
+		if err := errors.Join(firstError(results.All()), errorOf(results.Count())); err != nil || results.Summary().Results == 2 {
+			return err
+		}
+		return errNothing
 	}
 	panic("unknown call " + name)
 }
