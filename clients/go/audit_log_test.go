@@ -50,11 +50,9 @@ func together(count int, call func(at int) error) []error {
 	errs := make([]error, count)
 	var running sync.WaitGroup
 	for at := range count {
-		running.Add(1)
-		go func() {
-			defer running.Done()
+		running.Go(func() {
 			errs[at] = call(at)
-		}()
+		})
 	}
 	running.Wait()
 	return errs

@@ -44,8 +44,7 @@ func readTokenFile(path string) (string, error) {
 	}
 	if err != nil {
 		// The error does not repeat the path, which may be a token in the wrong place.
-		var withPath *fs.PathError
-		if errors.As(err, &withPath) {
+		if withPath, ok := errors.AsType[*fs.PathError](err); ok {
 			err = withPath.Err
 		}
 		return "", invalid("the token file cannot be read: %v; hint: pass a file's name", err)

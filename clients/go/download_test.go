@@ -64,7 +64,7 @@ func TestDownloadSignedResult(t *testing.T) {
 	t.Run("failures", func(t *testing.T) { // [SIGNED-2] [SIGNED-3] [SIGNED-4] each leaves the old file
 		undecided := bounded
 		undecided.Undecided = true
-		for _, name := range strings.Fields("prefix filter time from until since appended_since at limit oldest_first undecided") {
+		for name := range strings.FieldsSeq("prefix filter time from until since appended_since at limit oldest_first undecided") {
 			fails(t, download(undecided, rewording(`^`+name+`=[^&]*&|&`+name+`=[^&]*`, "")), new(*VerificationFailed), "another question")
 		}
 		for gone, text := range map[string]string{`\{"end".*\n`: "not whole", `\{"result".*\n`: "not whole", `^.*\n`: "does not begin"} {

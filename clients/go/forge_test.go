@@ -185,8 +185,7 @@ func TestOrderOfMany(t *testing.T) { // [WRITE-4] a line that was refused does n
 	ledger := must(Connect(url, VKey(node.vkey)))(t)
 	var found []string
 	for entry, err := range ledger.PutMany(ctx, slices.Values([]Write{{Key: "a", Value: []byte("old")}, {Key: "b"}, {Key: "a", Value: []byte("new")}})) {
-		var refused *Refused
-		if errors.As(err, &refused) {
+		if refused, ok := errors.AsType[*Refused](err); ok {
 			found = append(found, refused.Code)
 		} else {
 			found = append(found, string(must(entry, err)(t).Value))

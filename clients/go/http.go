@@ -216,8 +216,7 @@ func transportFailure(ctx context.Context, err error, connected bool) *failure {
 		failed.effect = effectUnknown
 	}
 	// The URL in the error's text would only repeat what the program knows.
-	var inURL *url.Error
-	if errors.As(err, &inURL) {
+	if inURL, ok := errors.AsType[*url.Error](err); ok {
 		err = inURL.Err
 	}
 	if failed.silent {

@@ -92,11 +92,9 @@ func (l *Ledger) PutMany(ctx context.Context, writes iter.Seq[Write], options ..
 				// The next part is looked at only after `end` is proved.
 				known := max(l.client.known.Load(), end)
 				ahead = collect()
-				sending.Add(1)
-				go func() {
-					defer sending.Done()
+				sending.Go(func() {
 					aheadUploaded = l.sendPart(ctx, ahead, known)
-				}()
+				})
 			}
 			goOn := l.proveLines(ctx, part) && uploaded
 			sending.Wait()

@@ -385,9 +385,7 @@ func TestNode(t *testing.T) {
 	t.Run("goroutines", func(t *testing.T) { // they share a client
 		var group sync.WaitGroup
 		for at := range 8 {
-			group.Add(1)
-			go func() {
-				defer group.Done()
+			group.Go(func() {
 				for range 5 {
 					put, err := ledger.Put(ctx, "shared", []byte(strconv.Itoa(at)))
 					if err == nil {
@@ -397,7 +395,7 @@ func TestNode(t *testing.T) {
 						t.Error(err)
 					}
 				}
-			}()
+			})
 		}
 		group.Wait()
 	})

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -193,10 +194,8 @@ func parseCheckpoint(text string) (*Checkpoint, error) {
 	if len(lines) < 3 {
 		return nil, errors.New("a checkpoint has an origin, a tree size and a root hash")
 	}
-	for _, line := range lines {
-		if line == "" {
-			return nil, errors.New("a checkpoint has no empty lines")
-		}
+	if slices.Contains(lines, "") {
+		return nil, errors.New("a checkpoint has no empty lines")
 	}
 	size, err := parseDecimal(lines[1])
 	if err != nil {

@@ -330,8 +330,7 @@ func (s *eventStream) read(response *http.Response, emit func(*Listed) bool) err
 	var data []byte
 	for {
 		line, err := readLine(lines)
-		var tooLong *UnexpectedAnswer
-		if errors.As(err, &tooLong) {
+		if _, ok := errors.AsType[*UnexpectedAnswer](err); ok {
 			return err
 		} else if err != nil {
 			return errLost
