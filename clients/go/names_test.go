@@ -196,7 +196,8 @@ func TestNames(t *testing.T) {
 		gone := must(direct.Put(ctx, "gapped/app", []byte(`{"at":"2026-03-02T10:00:00Z","user":"ann"}`)))(t)
 		must(direct.Erase(ctx, Order{Key: "gapped/app", OnlyIndexes: true, Indexes: []uint64{gone.Index}, NoTombstones: true}))(t)
 		query, pagesBefore := annInMarch, math.MaxInt
-		query.Prefix, query.CountBy, query.At = "", "user", new(must(direct.Checkpoint(ctx))(t).Size)
+		// At the ledger's end, each query would cover another time.
+		query.Prefix, query.CountBy, query.At = "", "user", new(gone.Index+1)
 		whole := must(direct.Query(ctx, query).Count())(t)
 		for _, size := range []string{"1", "2", "4"} {
 			pages := 0

@@ -87,7 +87,8 @@ describe('names and coverage with a real node', { skip: !process.env.SCRIBE && '
   test('[QUERY-3] [QUERY-5] [QUERY-18] any split into pages gives the same summary', async (t) => {
     const gone = await ledger.put('gapped/app', '{"at":"2026-03-02T10:00:00Z","user":"ann"}');
     await ledger.erase({ key: 'gapped/app', index: gone.index, tombstones: false });
-    const options = { who: 'ann', countBy: 'user', at: (await ledger.checkpoint()).size, ...PERIOD, ...QUIET };
+    // At the ledger's end, each query would cover another time.
+    const options = { who: 'ann', countBy: 'user', at: gone.index + 1, ...PERIOD, ...QUIET };
     const whole = await ledger.query('', '', options).count();
     let pagesBefore = Infinity;
     for (const size of [1, 2, 4]) {

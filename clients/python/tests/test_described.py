@@ -76,9 +76,10 @@ def test_erased_meanwhile(node: Node, liar: Liar, connect: Any, request: pytest.
 
 def test_missing(ledger: Any) -> None:
     """[QUERY-14] a role that an event lacks is a missing field"""
-    with pytest.warns(scribe.QueryWarning, match="“@who” is missing in 1 of"):
+    with pytest.warns(scribe.QueryWarning) as told:
         summary = ledger.query("renamed", "@who:ann", described=True).count()
     assert summary.missing_fields == ("@who",) and "missing_field" in summary.open
+    assert "“@who” is missing in 1 of" in str(told[-1].message)
 
 
 def test_wrong_pages(node: Node, liar: Liar, connect: Any) -> None:  # noqa: F811

@@ -61,7 +61,8 @@ def test_any_split(node: Node, liar: Liar, connect: Any) -> None:  # noqa: F811
     ledger, summaries, counts = connect(liar.url, vkey=node.vkey), [], []
     gone = ledger.put("gapped/app", '{"at":"2026-03-02T10:00:00Z","user":"ann"}')
     ledger.erase("gapped/app", index=gone.index, tombstones=False)
-    options = {"who": "ann", "count_by": "user", "at": ledger.checkpoint().size, **PERIOD}
+    # At the ledger's end, each query would cover another time.
+    options = {"who": "ann", "count_by": "user", "at": gone.index + 1, **PERIOD}
     for size in (1, 2, 4):
         liar.path, seen = lambda path: path.replace("limit=1000", f"limit={size}"), []
         results = ledger.query("", progress=lambda done, _: seen.append(done), **options)
