@@ -35,6 +35,14 @@ export async function receipt(baseUrl, token) {
   expect(appended.data?.events, 1);
   const page = await ledger.GET('/v1/query', { params: { query: { prefix: stream, filter: 'user:ann', limit: 10 } } });
   expect(page.data?.entries.map((entry) => entry.value).join(), '{"user":"ann"}');
+  const first = await ledger.GET('/v1/query', { params: { query: { prefix: 'typescript/', limit: 1 } } });
+  const rest = await ledger.POST('/v1/query', {
+    params: { query: { prefix: 'typescript/', cursor: first.data?.next ?? undefined } },
+    headers: { 'Content-Type': 'text/plain' },
+    body: first.data?.carry ?? '',
+    bodySerializer: (value) => value,
+  });
+  expect(rest.data?.summary?.counts.results, 2);
 
   const params = { path, query: { index: written.data?.index } };
   return (await ledger.GET('/v1/keys/{key}/receipt', { params, parseAs: 'text' })).data;

@@ -4,7 +4,7 @@ import io
 import sys
 
 from generated import AuthenticatedClient, Client, models
-from generated.api.default import append, get, history, list_keys, put, query, receipt, transact
+from generated.api.default import append, continue_query, get, history, list_keys, put, query, receipt, transact
 from generated.types import File
 
 KEY = "python/order 7"
@@ -37,5 +37,8 @@ for _ in range(2):
 assert append.sync(STREAM, client=client, body=models.AppendJsonBody.from_dict({"user": "ann"})).events == 1
 page = query.sync(client=client, prefix=STREAM, filter_="user:ann", limit=10)
 assert [entry.value for entry in page.entries] == ['{"user":"ann"}'] * 3, page
+first = query.sync(client=client, prefix=STREAM, limit=2)
+rest = continue_query.sync(client=client, prefix=STREAM, cursor=first.next_, body=body(first.carry.encode()))
+assert (first.summary.partial, rest.summary.partial, rest.summary.counts.results) == (True, False, 5), rest
 
 print(receipt.sync(KEY, client=client, index=written.index))
