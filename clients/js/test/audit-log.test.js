@@ -77,7 +77,7 @@ describe('an audit log on a real node', { skip: !process.env.SCRIBE && 'SCRIBE d
     const page = writer.query('repeated', '', { limit: 2 });
     await indexes(page);
     record(t, (target, options) => real(target.replace(/&cursor=[^&]*/, ''), options));
-    await assert.rejects(indexes((await client()).query('repeated', '', { cursor: page.cursor })), { step: 'question' });
+    await assert.rejects(indexes((await client()).query('repeated', '', { cursor: page.cursor, limit: 2 })), { step: 'question' });
   });
 
   test('[QUERY-11] a rounded `at` warns once, before the first result', async () => {

@@ -142,7 +142,7 @@ def test_repeated_page(node: Node, connect: Any, proxy: Recorder, writer: scribe
     page = writer.query(KEY, limit=2)
     assert len(list(page)) == 2
     proxy.path = lambda path: re.sub("&cursor=[^&]*", "", path)
-    fails(lambda: list(connect(proxy.url, vkey=node.vkey).query(KEY, cursor=page.cursor)), "question")
+    fails(lambda: list(connect(proxy.url, vkey=node.vkey).query(KEY, cursor=page.cursor, limit=2)), "question")
 
 
 def test_rounded_at_warns(ledger: Any, writer: scribe.Ledger) -> None:
