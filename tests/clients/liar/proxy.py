@@ -85,6 +85,7 @@ class Liar(ThreadingHTTPServer):
             self.told: list[str] = []
             self.stalls = 0
             """The pages without progress that this call has asked for."""
+            self.stalled_page: Reply | None = None
             self.pages: list[tuple[bool, SentPage]] = []
             """The pages of queries that this call has received, each with whether its request was described."""
             self.false_streams: dict[str, Any] | None = None
@@ -324,7 +325,8 @@ class Liar(ThreadingHTTPServer):
         if request.path != "/v1/query":
             return None
         self.stalls += 1
-        first = self.honest(restarted(request))
+        # A new first page would cover a later time, and the client would refuse it for that.
+        first = self.stalled_page = self.stalled_page or self.honest(restarted(request))
         return stalled(first, self.stalls) if first.status == 200 and self.stalls < STALLS_MAX else problem(400, "bad_request")
 
     def flip(self, request: Request) -> Reply | None:
