@@ -2,6 +2,7 @@
 
 mod common;
 mod corpora;
+mod coverage;
 mod events;
 mod field;
 mod forge;
