@@ -136,71 +136,77 @@ const CUTS: &[Fault] = &[Fault::PowerCut, Fault::PowerCutMany, Fault::PowerCutIn
 /// Bugs that runs find hardly ever or never, each with the test that finds it. `it` marks integration tests.
 const TESTS: [(&str, &str); 25] = [
     // The simulated nodes all have the same settings and keys.
-    ("steps-down-for-any-voter", "it two_voters_with_different_faults"),
+    ("steps-down-for-any-voter", "nodes two_voters_with_different_faults"),
     // At the end of a run all nodes are up again, so the missing voter answers.
     (
         "dead-voter-counted",
-        "consensus::members::tests::a_change_must_leave_a_majority_that_can_be_reached",
+        "node consensus::members::tests::a_change_must_leave_a_majority_that_can_be_reached",
     ),
     // openraft refuses a proposal of another term before it gets into a log. The bug removes the second check.
     (
         "void-frame-applied",
-        "consensus::tests::frame_of_another_term_takes_no_leaves_and_the_next_fits",
+        "node consensus::tests::frame_of_another_term_takes_no_leaves_and_the_next_fits",
     ),
     // Bits flip only in files of stopped nodes. A leader's own tree hardly ever differs afterwards.
-    ("outvoted-signs", "publisher::agree::tests::one_differing_answer_of_three_is_too_few"),
+    ("outvoted-signs", "node publisher::agree::tests::one_differing_answer_of_three_is_too_few"),
     // It needs a long group with a later part on disk and an earlier one not, and then a shorter group over it. A few
     // clients write only short groups.
     (
         "recovery-keeps-torn-group",
-        "store::log::tests::crash::nothing_acknowledged_is_lost_at_any_operation",
+        "store store::log::tests::crash::nothing_acknowledged_is_lost_at_any_operation",
     ),
     // The sync of the next frames also covers the cut: only a power cut between the two shows the bug.
-    ("cut-not-durable", "store::log::tests::crash::nothing_acknowledged_is_lost_at_any_operation"),
+    (
+        "cut-not-durable",
+        "store store::log::tests::crash::nothing_acknowledged_is_lost_at_any_operation",
+    ),
     // The simulation repairs too seldom, and mostly from a member that has filtered.
     (
         "repair-not-filtered",
-        "store::tests::erasing::repair_filters_an_old_copy_and_refuses_a_changed_one",
+        "store store::tests::erasing::repair_filters_an_old_copy_and_refuses_a_changed_one",
     ),
     // The simulation's HTTP clients stay within their permissions.
-    ("checks-not-judged", "it access::writer_without_the_permission_to_read_cannot_guess_values"),
-    ("open-ranges-covered", "access::reach::tests::a_range_must_fit_into_one_name"),
+    ("checks-not-judged", "http access::writer_without_the_permission_to_read_cannot_guess_values"),
+    ("open-ranges-covered", "store access::reach::tests::a_range_must_fit_into_one_name"),
     (
         "names-cover-longer-keys",
-        "access::reach::tests::a_name_with_a_slash_at_its_end_covers_all_below_and_nothing_beside",
+        "store access::reach::tests::a_name_with_a_slash_at_its_end_covers_all_below_and_nothing_beside",
     ),
     (
         "keys-decoded-twice",
-        "access::reach::tests::a_name_with_a_slash_at_its_end_covers_all_below_and_nothing_beside",
+        "store access::reach::tests::a_name_with_a_slash_at_its_end_covers_all_below_and_nothing_beside",
     ),
-    ("cursor-not-judged", "it access::cursor_of_another_client_leads_nowhere_else"),
-    ("rights-checked-once", "it access::watch_ends_before_anything_behind_the_removal"),
+    ("cursor-not-judged", "http access::cursor_of_another_client_leads_nowhere_else"),
+    ("rights-checked-once", "http access::watch_ends_before_anything_behind_the_removal"),
     (
         "cut-off-node-answers",
-        "it access::node_without_a_majority_answers_only_reads_that_may_be_stale",
+        "http access::node_without_a_majority_answers_only_reads_that_may_be_stale",
     ),
-    ("idempotency-keys-shared", "it access::replayed_answers_are_for_the_writer_alone"),
-    ("replayed-before-judged", "it access::replayed_answers_are_for_the_writer_alone"),
+    ("idempotency-keys-shared", "http access::replayed_answers_are_for_the_writer_alone"),
+    ("replayed-before-judged", "http access::replayed_answers_are_for_the_writer_alone"),
     (
         "refused-after-reading",
-        "it access::entry_asked_for_by_index_needs_the_permission_to_its_key",
+        "http access::entry_asked_for_by_index_needs_the_permission_to_its_key",
     ),
-    ("index-needs-no-right", "it access::entry_asked_for_by_index_needs_the_permission_to_its_key"),
-    ("second-credential-ignored", "it access::only_a_token_that_counts_opens_the_ledger"),
+    (
+        "index-needs-no-right",
+        "http access::entry_asked_for_by_index_needs_the_permission_to_its_key",
+    ),
+    ("second-credential-ignored", "http access::only_a_token_that_counts_opens_the_ledger"),
     (
         "last-removal-opens",
-        "it access::authentication_stays_enabled_without_principals_and_after_a_restart",
+        "http access::authentication_stays_enabled_without_principals_and_after_a_restart",
     ),
-    ("full-disk-stops-revocation", "it access::access_is_taken_away_also_while_the_disk_is_full"),
-    ("pages-not-checked", "it http_pages::foreign_web_pages_may_read_only_hashes_and_probes"),
+    ("full-disk-stops-revocation", "http access::access_is_taken_away_also_while_the_disk_is_full"),
+    ("pages-not-checked", "http http_pages::foreign_web_pages_may_read_only_hashes_and_probes"),
     (
         "answers-shared-by-caches",
-        "it access::public_level_says_what_needs_no_token_and_what_caches_may_share",
+        "http access::public_level_says_what_needs_no_token_and_what_caches_may_share",
     ),
-    ("wrong-tokens-unlimited", "it access::limits_hold_for_one_client_and_not_for_others"),
+    ("wrong-tokens-unlimited", "http access::limits_hold_for_one_client_and_not_for_others"),
     (
         "local-clock-ends-tokens",
-        "it access::token_does_not_live_longer_on_a_clock_that_was_set_back",
+        "http access::token_does_not_live_longer_on_a_clock_that_was_set_back",
     ),
 ];
 /// Most characters of a violation in the table.
@@ -313,9 +319,13 @@ fn try_test(
     test: &str,
 ) -> Result<Row, Box<dyn std::error::Error>> {
     let root = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
-    let (arguments, test) = match test.strip_prefix("it ") {
-        Some(test) => ("test --workspace --test it", test),
-        None => ("test --workspace --lib", test),
+    // Only these four programs are built.
+    let (arguments, test) = match test.split_once(' ') {
+        Some(("store", test)) => ("test -p scribe-ledger-store --lib", test),
+        Some(("node", test)) => ("test -p scribe-ledger-node --lib", test),
+        Some(("nodes", test)) => ("test -p scribe-nodes --test it", test),
+        Some(("http", test)) => ("test -p scribe-ledger-http --test it", test),
+        _ => return Err(format!("`{test}` names no test program").into()),
     };
     let run = |awake: &str| {
         let mut command = std::process::Command::new("cargo");
