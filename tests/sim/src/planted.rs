@@ -133,7 +133,7 @@ const OF_ERASURE: [&str; 11] = [
     "done-before-the-archive",
 ];
 const CUTS: &[Fault] = &[Fault::PowerCut, Fault::PowerCutMany, Fault::PowerCutInside];
-/// Bugs that runs find hardly ever or never, each with the test that finds it. `it` marks integration tests.
+/// Bugs that runs find hardly ever or never, each with the program and the test that find it.
 const TESTS: [(&str, &str); 25] = [
     // The simulated nodes all have the same settings and keys.
     ("steps-down-for-any-voter", "nodes two_voters_with_different_faults"),

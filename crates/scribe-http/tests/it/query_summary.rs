@@ -1,7 +1,7 @@
 //! The summary of a query does not depend on where its pages end, nor on whether the node counts from columns.
 
-use scribe_client::QueryRequest;
 use scribe_client::wire::{At, CARRY_LENGTH_MAX, QueryPage, QuerySummary};
+use scribe_client::{Client, QueryRequest};
 use scribe_node::node::Node;
 use scribe_proof::description::LIST_KEY;
 use serde_json::json;
@@ -168,11 +168,12 @@ async fn carry_is_valid_only_with_its_cursor_and_a_summary_without_one_stays_par
 async fn rust_client_reports_the_same_for_any_split() {
     let server = TestServer::start().await;
     fill(&server.node).await;
+    let client = Client::new(format!("http://{}", server.addr)).unwrap();
     let mut request = QueryRequest::who("e/", &["ann"]).unwrap();
     request.at = Some(At::Size(900));
     let mut found = Vec::new();
     for limit in [0, 17, 100] {
-        let mut pages = server.client().query(&request);
+        let mut pages = client.query(&request);
         while pages.next(limit).await.unwrap().is_some() {}
         let summary = pages.summary().unwrap().clone();
         assert_eq!(pages.report().sentences("--undecided"), summary.sentences);

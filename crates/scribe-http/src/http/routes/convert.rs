@@ -254,7 +254,7 @@ mod tests {
             let wire = wire::Appended {
                 index: number,
                 timestamp_ms: number,
-                leaf_hash: hex(&appended.leaf_hash),
+                leaf_hash: appended.leaf_hash.into(),
                 tree_size: number,
                 replayed,
             };
