@@ -9,15 +9,18 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use scribe_client::{Client, RetryPolicy};
+use scribe_node::node::Node;
 use scribe_proof::consistency;
 use scribe_proof::hash::Hash;
-use scribe_proof::index::TreeSize;
+use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::key::VerifierKey;
 use scribe_proof::policy::Policy;
 use scribe_proof::tree::MemoryTree;
 use scribe_proof::{Receipt, SignedCheckpoint};
-use scribe_scale::scaled;
 use tokio::task::JoinHandle;
+
+/// Pause between two requests to a node.
+const LOOK: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Default)]
 pub struct Checkpoints {
@@ -70,7 +73,19 @@ impl Checkpoints {
                 if let Ok(signed) = client.checkpoint().await {
                     seen.add(&who, &signed.to_text());
                 }
-                tokio::time::sleep(Duration::from_millis(scaled(100, 10))).await;
+                tokio::time::sleep(LOOK * scribe_scale::scaled(10, 1)).await;
+            }
+        });
+    }
+
+    pub fn watch_node(&self, who: &str, node: &Node) {
+        let (seen, who, node) = (self.clone(), who.to_owned(), node.clone());
+        self.watch(async move {
+            loop {
+                if let Some(published) = node.checkpoint() {
+                    seen.add(&who, &published.note);
+                }
+                tokio::time::sleep(LOOK / 5).await;
             }
         });
     }
@@ -142,6 +157,18 @@ pub async fn ledger_at(client: &Client) -> (Vec<Hash>, Vec<VerifierKey>) {
     }
     let ledger = client.ledger().await.unwrap();
     (hashes, ledger_keys(&ledger.policy))
+}
+
+/// Leaf hashes and keys of a node in this process.
+pub fn ledger_of(node: &Node) -> (Vec<Hash>, Vec<VerifierKey>) {
+    let size = node.base().applied_size().get();
+    let mut hashes = Vec::new();
+    while (hashes.len() as u64) < size {
+        let from = LeafIndex::new(hashes.len() as u64);
+        let entries = node.entries(from, 1_000, usize::MAX).unwrap();
+        hashes.extend(entries.iter().map(|entry| entry.leaf_hash()));
+    }
+    (hashes, ledger_keys(&node.ledger().policy))
 }
 
 fn ledger_keys(policy: &str) -> Vec<VerifierKey> {

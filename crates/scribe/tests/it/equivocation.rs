@@ -1,9 +1,11 @@
-//! No ledger ever shows two checkpoints of one size: with old copies of data or keys, or a suspended leader.
+//! No ledger ever shows two checkpoints of one size: with old copies of data or keys, a suspended leader, or a
+//! damaged tree.
 //!
 //! [`crate::checkpoints`] collects and compares all checkpoints of all nodes. The healthy majority must still
 //! publish.
 
 use std::path::Path;
+use std::time::Duration;
 
 use scribe_client::{Client, Wait};
 use scribe_proof::policy::Policy;
@@ -11,10 +13,12 @@ use scribe_proof::{SignedCheckpoint, cosignature};
 use scribe_scale::scaled;
 use scribe_store::keys::LastSigned;
 
-use crate::checkpoints::{Checkpoints, ledger_at};
+use crate::checkpoints::{Checkpoints, ledger_at, ledger_of};
 use crate::files::copy_dir;
 use crate::processes::{NodeProcess, Processes, command, ok, patient, signal};
-use crate::test_cluster::eventually;
+use crate::publishing::{check_publishes, damage_tree_of, on_demand};
+use crate::test_cluster::{TestCluster, eventually};
+use crate::test_ledger::put;
 
 async fn watched() -> (Processes, Checkpoints) {
     let cluster = Processes::start().await;
@@ -76,6 +80,32 @@ async fn compare(seen: &Checkpoints, client: &Client, sizes_min: usize) {
 fn replace_dir(dir: &Path, copy: &Path) {
     std::fs::remove_dir_all(dir).unwrap();
     copy_dir(copy, dir);
+}
+
+/// `last-signed` in the key directory shows that the log is too short.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "large: three processes, and two restarts"]
+async fn node_with_an_old_copy_of_its_data_signs_nothing() {
+    let (mut cluster, seen) = watched().await;
+    // A leader has also signed with the ledger's key.
+    let id = cluster.leader().await;
+    let others = client_of_others(&cluster, id);
+    publish_some(&others, &seen, "before", 3).await;
+    cluster.node_mut(id).terminate().await;
+    let (data, copy) = (cluster.node(id).data_dir(), cluster.node(id).home.join("copy"));
+    copy_dir(&data, &copy);
+    publish_some(&others, &seen, "away", 2).await;
+    cluster.node_mut(id).start(&[]);
+    cluster.all_ready().await;
+    publish_some(&others, &seen, "back", 3).await;
+    cosigned_by(&cluster, id, &others).await;
+    cluster.node_mut(id).kill();
+    replace_dir(&data, &copy);
+    let (code, said) = cluster.node(id).refused(&["--member"]);
+    assert_eq!(code, 1, "{said}");
+    assert!(said.contains("it is an older copy"), "{said}");
+    publish_some(&others, &seen, "without", 3).await;
+    compare(&seen, &others, 8).await;
 }
 
 /// The data of a member starts only with its own key directory.
@@ -186,10 +216,40 @@ async fn suspended_leader_signs_no_second_history() {
     compare(&seen, &cluster.client(1), 5 * rounds).await;
 }
 
+/// The voters compute the root themselves, and outvote the leader.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_with_a_damaged_tree_publishes_nothing() {
+    let mut cluster = TestCluster::with(3, on_demand).await;
+    let seen = Checkpoints::default();
+    for id in cluster.ids() {
+        seen.watch_node(&format!("node {id}"), cluster.node(id));
+    }
+    let damaged = cluster.leader().await;
+    check_publishes(&cluster, damaged).await;
+    let fatal = cluster.node(damaged).fatal();
+    damage_tree_of(&cluster, damaged).await;
+    let node = cluster.node(damaged);
+    let appended = node.append(put("one more", "value")).await.unwrap();
+    node.base().publish(appended.tree_size).await.unwrap_err();
+    tokio::time::timeout(Duration::from_secs(30), fatal).await.unwrap();
+    cluster.stop(damaged).await;
+    let healthy = cluster.leader().await;
+    check_publishes(&cluster, healthy).await;
+    check_publishes(&cluster, cluster.follower().await).await;
+    // The restart rebuilds the tree from the segments.
+    cluster.start(damaged).await;
+    seen.watch_node("the node after its restart", cluster.node(damaged));
+    cluster.same_everywhere().await;
+    check_publishes(&cluster, damaged).await;
+    let (hashes, keys) = ledger_of(cluster.node(healthy));
+    let compared = seen.compare(&keys, &hashes);
+    assert!(compared.sizes >= 3, "{compared:?}");
+    assert_eq!(compared.foreign, 0);
+}
+
 /// Both directories are old, so the node cannot notice by itself. It stands aside at a hello that names a later entry of its
 /// own, or stops at a checkpoint with a cosignature that it does not remember, whichever comes first. The leader stays leader.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_with_old_data_and_keys_signs_nothing_under_another_leader() {
+async fn signs_nothing_with_old_data_and_keys(change_leader: bool) {
     let (mut cluster, seen) = watched().await;
     let leader = cluster.leader().await;
     let followers = cluster.all_but(leader);
@@ -213,13 +273,15 @@ async fn node_with_old_data_and_keys_signs_nothing_under_another_leader() {
     }
     let old = record(&home.join("keys"));
     assert!(old < signed, "{old} {signed}");
-    // The new leader never heard of this node's log.
-    cluster.client(leader).transfer(other).await.unwrap();
-    eventually("another leads", async || {
-        let said = others.leader().await;
-        said.is_ok_and(|said| said.node_id == Some(other))
-    })
-    .await;
+    if change_leader {
+        // The new leader never heard of this node's log.
+        cluster.client(leader).transfer(other).await.unwrap();
+        eventually("another leads", async || {
+            let said = others.leader().await;
+            said.is_ok_and(|said| said.node_id == Some(other))
+        })
+        .await;
+    }
     let before = cluster.node(id).said().len();
     let node = cluster.node_mut(id);
     node.start(&["--member"]);
@@ -232,4 +294,15 @@ async fn node_with_old_data_and_keys_signs_nothing_under_another_leader() {
     publish_some(&others, &seen, "without", 3).await;
     assert_eq!(record(&home.join("keys")), old);
     compare(&seen, &others, 9).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "large: three processes, and two restarts"]
+async fn node_with_old_data_and_keys_signs_nothing() {
+    signs_nothing_with_old_data_and_keys(false).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_with_old_data_and_keys_signs_nothing_under_another_leader() {
+    signs_nothing_with_old_data_and_keys(true).await;
 }

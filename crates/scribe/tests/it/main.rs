@@ -90,7 +90,7 @@ mod witness_process;
 
 use scribe_nodes::{
     archive_erasure_support, archive_support, clocks, compression_support, erasure_support, files,
-    namespaces, test_cluster, test_ledger,
+    namespaces, publishing, test_cluster, test_ledger,
 };
 use scribe_servers::{
     access_support, search_support, sorting_support, stream_support, support, test_certificates,
