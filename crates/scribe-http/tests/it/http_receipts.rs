@@ -76,6 +76,8 @@ async fn receipt_is_the_same_from_disk_and_from_memory() {
 async fn many_receipts_share_one_checkpoint() {
     let ledger = TestLedger::start_with(|options| options.publish_interval_ms = NEVER_MS).await;
     let server = TestServer::over(&ledger.node).await;
+    // Otherwise the first checkpoint could come late, or cover the writes.
+    eventually("the first checkpoint", async || ledger.node.checkpoint().is_some()).await;
     let mut wanted = Vec::new();
     let mut expected = Vec::new();
     let writes = (0..300).map(|n| put(&format!("k{}", n % 100), &format!("value {n}")));
