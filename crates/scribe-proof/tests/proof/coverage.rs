@@ -1,33 +1,21 @@
-//! Calendars of several pages, and the silences in them.
-
-use std::ops::Range;
+//! What a summary makes of its counts: silences, the first names, and what is open.
 
 use scribe_proof::description::Descriptions;
 use scribe_proof::filter::{DAY_MS, Filter};
 use scribe_proof::query::{
-    CalendarUnit, Coverage, FirstCounts, Gap, LogCounts, Query, Question, Report, Tally,
-    open_codes, reasons_of,
+    Coverage, FirstCounts, Gap, LogCounts, Query, Question, Report, Tally, open_codes, reasons_of,
 };
 
-/// 1 March 2026, in days and in months since 1970.
+/// 1 March 2026, in days since 1970.
 const MARCH: u32 = 20_513;
-const MONTH: u32 = 674;
 
-/// A page whose first log has events in these runs, each a first day or month and a length.
-fn page(unit: CalendarUnit, runs: &[(u32, u32)]) -> Coverage {
+/// The first log has events in these runs, each a first day and a length.
+fn days(runs: &[(u32, u32)]) -> Coverage {
     let runs = Vec::from_iter(runs.iter().map(|(first, length)| *first..first + length));
-    let (mut coverage, mut counts) = (Coverage::new(unit), LogCounts::default());
+    let (mut coverage, mut counts) = (Coverage::default(), LogCounts::default());
     counts.events = runs.iter().map(|run| run.len() as u64).sum();
     coverage.insert(0, counts, &runs).unwrap();
     coverage
-}
-
-fn days(runs: &[(u32, u32)]) -> Coverage {
-    page(CalendarUnit::Day, runs)
-}
-
-fn first_and_length(run: Range<u32>) -> (u32, u32) {
-    (run.start, run.end - run.start)
 }
 
 fn question() -> Question {
@@ -35,34 +23,6 @@ fn question() -> Question {
     query.streams =
         Descriptions::parse(br#"[{"keys":"a","time":"at"},{"keys":"b","time":"at"}]"#).unwrap();
     Question::new(String::new(), query)
-}
-
-#[test]
-fn calendars_are_united_in_the_coarsest_unit_that_they_need() {
-    use CalendarUnit::{Day, Month};
-    for (one, other, unit, runs) in [
-        (days(&[(0, 2), (10, 3)]), days(&[(1, 2), (11, 1), (13, 1)]), Day, &[(0, 3), (10, 4)][..]),
-        (days(&[(MARCH + 30, 2)]), page(Month, &[(MONTH + 2, 1)]), Month, &[(MONTH, 3)]),
-        (days(&[(0, 60_000)]), days(&[(50_000, 50_000)]), Day, &[(0, 100_000)]),
-        (days(&[(0, 100_000)]), days(&[(100_000, 1)]), Month, &[(0, 3_286)]),
-    ] {
-        for (mut sum, added) in [(one.clone(), &other), (other.clone(), &one)] {
-            sum.add(added);
-            let found = Vec::from_iter(sum.runs(0).into_iter().map(first_and_length));
-            assert_eq!((sum.unit(), &found[..]), (unit, runs));
-        }
-    }
-    let (mut sum, mut counts) = (Coverage::new(Month), LogCounts::default());
-    counts.events = 50_001;
-    for position in 0..2 {
-        let mut added = Coverage::new(Month);
-        added.insert(position, counts, &[0..1, 2..50_002]).unwrap();
-        sum.add(&added);
-    }
-    assert_eq!(
-        (sum.unit(), sum.runs(0), sum.counts(1).events),
-        (CalendarUnit::None, vec![], 50_001)
-    );
 }
 
 #[test]
