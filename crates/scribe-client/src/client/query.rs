@@ -369,6 +369,7 @@ impl QueryPages {
             && !matches!(at, Some(At::Size(size)) if *size < page.tree_size);
         let told = self.query_of(page).filter(|told| self.request.has_zone_of(told));
         let has_carry = page.carry.as_ref().is_some_and(|it| it.len() <= CARRY_LENGTH_MAX);
+        let is_partial = page.next.is_some() || self.report.is_continued;
         let rules = [
             (listed <= limit, "it has more entries than were asked for"),
             (limit == 0 || listed == counted, "its entries are not those that it counts"),
@@ -407,6 +408,12 @@ impl QueryPages {
                     || (self.progress.done < page.progress.done
                         && page.progress.done <= page.tree_size),
                 "it has a next page, and makes no progress",
+            ),
+            // Without its carry, a node counts only this page, and that count would pass for the total.
+            (
+                !self.has_summary
+                    || page.summary.as_ref().is_none_or(|it| it.partial == is_partial),
+                "its summary covers other pages than were read; hint: a proxy may have dropped the body of POST /v1/query",
             ),
         ];
         rules.into_iter().find_map(|(holds, rule)| (!holds).then_some(rule))

@@ -14,6 +14,7 @@ fn page(done: u64, next: Option<&str>) -> Value {
     (page["summary"], page["carry"]) =
         (json!(QuerySummary::default()), next.map(|_| "so-far").into());
     page["summary"]["counts"]["results"] = (done / 40).into();
+    page["summary"]["partial"] = next.is_some().into();
     page
 }
 
@@ -43,6 +44,22 @@ async fn report_has_the_last_summary_and_the_carry_is_returned() {
     let later = "/v1/query?prefix=t%2F&filter=-a%3A1&limit=0&cursor=c";
     let targets = server.targets();
     assert_eq!([&targets[1], &targets[3]], [&format!("POST {later}"), &format!("GET {later}")]);
+}
+
+#[tokio::test]
+async fn last_summary_that_omits_earlier_pages_is_refused() {
+    let mut last = page(100, None);
+    last["summary"]["partial"] = true.into();
+    let (_server, client) = serving(page(40, Some("c")), last).await;
+    let request = QueryRequest::new("t/", "").unwrap();
+    let mut pages = client.query(&request);
+    pages.next(0).await.unwrap();
+    let error = pages.next(0).await.unwrap_err();
+    assert!(
+        matches!(&error, Error::UnexpectedAnswer(text) if text.contains("other pages")),
+        "{error}"
+    );
+    assert!(client.query(&request).cursor("c").next(0).await.unwrap().is_some());
 }
 
 #[tokio::test]
